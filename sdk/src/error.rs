@@ -24,7 +24,7 @@ pub enum Error {
     },
     /// Nothing is live on the channel here: the agent has not activated any version yet.
     #[error(
-        "channel `{channel}` has no live version in {state}; is the agent running with this state directory?"
+        "channel `{channel}` has no live version in {state}; is the agent running with this state directory, and does `cairn status` list that channel?"
     )]
     NotLive {
         /// The channel.

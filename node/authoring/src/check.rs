@@ -101,6 +101,15 @@ pub fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     }
     let ignored = compiled.inputs.overlooked(&args.rules, &compiled.sources);
     local::warn_ignored(&ignored);
+    if args.rules.is_file()
+        && compiled.diagnostics.iter().any(|found| found.code.to_string() == "C0308")
+    {
+        let folder = args.rules.parent().filter(|folder| !folder.as_os_str().is_empty());
+        output::note(&format!(
+            "hint: this checks one file as a whole rule set; `cairn check {}` checks it with its folder",
+            folder.unwrap_or(".".as_ref()).display()
+        ));
+    }
     let mut tally = Tally::of(&compiled.diagnostics);
     tally.warnings += ignored.len();
     let (params, data_tables, plain_files) = content_counts(&args.rules, &compiled)?;

@@ -1,26 +1,30 @@
-//! `cairn explain`: describes an error code and its fix, offline.
+//! `cairn explain`: describes a compiler's error code or a fleet's finding code, and its fix, offline.
+
+mod findings;
 
 use cairn_cli::output::{self, Format};
 use cairn_ruleset::lang::{self, Code};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::{health, suggest};
 use serde::Serialize;
 
 use crate::diagnostics;
 
 const EXAMPLES: &str = "Examples:
-  cairn explain C0412    # show the meaning, an example and the fix
-  cairn explain 412 602  # explain several codes, in short form
-  cairn explain          # list all codes";
+  cairn explain C0412       # show the meaning, an example and the fix
+  cairn explain 412 602     # explain several codes, in short form
+  cairn explain crash_loop  # explain a finding of `cairn status`
+  cairn explain             # list the compiler's codes";
 
 /// Maximum number of codes per invocation.
 const CODE_COUNT_MAX: usize = Code::ALL.len();
 
-/// Explain a compiler error code and how to fix it
+/// Explain a compiler error code or a finding code, and how to fix it
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Error codes, such as C0412, c412 or 412 [default: list all codes]
+    /// Error codes, such as C0412, c412 or 412, or finding codes [default: list the error codes]
     #[arg(value_name = "CODE")]
     codes: Vec<String>,
 }
@@ -28,15 +32,15 @@ pub struct Args {
 #[derive(Serialize)]
 struct Row {
     code: String,
-    title: &'static str,
+    title: String,
 }
 
-/// The JSON form of an error page, with the Markdown from `ruleset/errors`.
+/// The JSON form of an error page, in Markdown.
 #[derive(Serialize)]
 struct Document {
     #[serde(flatten)]
     row: Row,
-    page: &'static str,
+    page: String,
 }
 
 /// Prints the pages, or the list of all codes.
@@ -52,12 +56,10 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if args.codes.is_empty() {
         return list(format);
     }
-    let codes = args.codes.iter().map(|text| parse(text)).collect::<Result<Vec<_>, _>>()?;
+    let codes = args.codes.iter().map(|text| document(text)).collect::<Result<Vec<_>, _>>()?;
     match format {
         Format::Json => {
-            for code in codes {
-                output::json(&Document { row: row(code), page: text(code)? })?;
-            }
+            codes.iter().try_for_each(output::json)?;
         }
         Format::Table => {
             let colour = diagnostics::colour_on_stdout();
@@ -65,7 +67,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 if number > 0 {
                     output::line("");
                 }
-                output::line(&render_markdown(text(code)?, colour));
+                output::line(&render_markdown(&code.page, colour));
             }
         }
     }
@@ -77,8 +79,7 @@ fn list(format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&rows.collect::<Vec<_>>())?,
         Format::Table => {
-            let rows: Vec<Vec<String>> =
-                rows.map(|row| vec![row.code, row.title.to_owned()]).collect();
+            let rows: Vec<Vec<String>> = rows.map(|row| vec![row.code, row.title]).collect();
             output::line(&output::table(&["CODE", "ERROR"], &rows));
         }
     }
@@ -86,17 +87,28 @@ fn list(format: Format) -> Result<Exit, Failure> {
 }
 
 fn row(code: Code) -> Row {
-    Row { code: code.to_string(), title: code.title() }
+    Row { code: code.to_string(), title: code.title().to_owned() }
 }
 
-fn text(code: Code) -> Result<&'static str, Failure> {
-    lang::page(code).ok_or_else(|| Failure::internal(format!("{code} has no page")))
+fn document(text: &str) -> Result<Document, Failure> {
+    let finding = health::Code::ALL.iter().find(|code| code.name() == text);
+    if let Some((title, page)) = finding.and_then(|code| findings::page(*code)) {
+        return Ok(Document { row: Row { code: text.to_owned(), title }, page });
+    }
+    let code = parse(text)?;
+    let page = lang::page(code).ok_or_else(|| Failure::internal(format!("{code} has no page")))?;
+    Ok(Document { row: row(code), page: page.to_owned() })
 }
 
 fn parse(text: &str) -> Result<Code, Failure> {
     Code::parse(text).map_err(|near| {
         let excerpt: String = text.chars().take(40).collect();
         let failure = Failure::usage(format!("there is no error code `{excerpt}`"));
+        if let Some(finding) =
+            suggest::nearest(text, health::Code::ALL.iter().map(|code| code.name()))
+        {
+            return failure.hint(format!("did you mean `{finding}`?"));
+        }
         if near.is_empty() {
             return failure.hint("codes are written C0412, c412 or 412; `cairn explain` lists all");
         }

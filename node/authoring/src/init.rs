@@ -135,8 +135,13 @@ fn check_empty(folder: &Path) -> Result<(), Failure> {
         let name = entry.map_err(unreadable)?.file_name();
         if !name.as_encoded_bytes().starts_with(b".") {
             let message = format!("{} already contains {}", folder.display(), name.display());
-            return Err(Failure::new(Exit::Conflict, message)
-                .hint("nothing was written; name a new folder: `cairn init my-game`"));
+            let hint = match cairn_sources::read(folder) {
+                Ok(_) => format!("it is a rule set already: `cairn test {}`", quoted(folder)),
+                Err(_) => "name a new or empty folder".to_owned(),
+            };
+            return Err(
+                Failure::new(Exit::Conflict, message).hint(format!("nothing was written; {hint}"))
+            );
         }
     }
     Ok(())

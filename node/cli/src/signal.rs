@@ -24,7 +24,11 @@ impl Stop {
         Ok(Stop {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
-            hangup: if ignores_hangup() { None } else { Some(listen(SignalKind::hangup())?) },
+            hangup: if ignores(SignalKind::hangup()) {
+                None
+            } else {
+                Some(listen(SignalKind::hangup())?)
+            },
         })
     }
 
@@ -50,9 +54,18 @@ impl Stop {
     }
 }
 
-/// Returns whether this process inherited SIGHUP as ignored.
-fn ignores_hangup() -> bool {
-    std::fs::read_to_string("/proc/self/status").is_ok_and(|status| is_ignored(&status, 1))
+/// Resolves on Ctrl-C, which no longer terminates the process. Never resolves in a script's background job, which
+/// ignores it.
+pub async fn interrupted() {
+    if ignores(SignalKind::interrupt()) || tokio::signal::ctrl_c().await.is_err() {
+        std::future::pending().await
+    }
+}
+
+/// Returns whether this process inherited a signal as ignored.
+fn ignores(signal: SignalKind) -> bool {
+    let number = signal.as_raw_value().unsigned_abs();
+    std::fs::read_to_string("/proc/self/status").is_ok_and(|status| is_ignored(&status, number))
 }
 
 /// Returns whether `signal` is in the `SigIgn` mask; see `proc_pid_status(5)`.

@@ -102,7 +102,7 @@ async fn dial<S>(
         Err(_) => format!("connection timed out after {CONNECT_TIMEOUT:?}"),
     };
     Err(Failure::new(Exit::Unreachable, format!("no agent at {address}: {reason}"))
-        .hint("point CAIRN_ADDR at a running agent, or start this one (`cairn agent`, usually as a service); `cairn dev` starts a local test fleet"))
+        .hint("point CAIRN_ADDR at a running agent, or start this host's service (`systemctl start cairn`); `cairn dev` starts a local test fleet"))
 }
 
 /// Removes the port, and the brackets of an IPv6 address.

@@ -112,6 +112,27 @@ pub fn terminal_size() -> Option<(usize, usize)> {
     (size.ws_col > 0).then_some((size.ws_col.into(), size.ws_row.into()))
 }
 
+/// Delivers each key on stdin at once and without an echo, until the result is dropped. Returns `None` unless this
+/// process is in the foreground of that terminal.
+pub fn read_keys() -> Option<impl Sized> {
+    use rustix::termios::{self, LocalModes, OptionalActions, SpecialCodeIndex, Termios};
+
+    struct Restore(Termios);
+    impl Drop for Restore {
+        fn drop(&mut self) {
+            let _ = termios::tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+        }
+    }
+
+    (termios::tcgetpgrp(io::stdin()).ok()? == rustix::process::getpgrp()).then_some(())?;
+    let earlier = termios::tcgetattr(io::stdin()).ok()?;
+    let mut keys = earlier.clone();
+    keys.local_modes.remove(LocalModes::ICANON | LocalModes::ECHO);
+    keys.special_codes[SpecialCodeIndex::VMIN] = 1;
+    termios::tcsetattr(io::stdin(), OptionalActions::Now, &keys).ok()?;
+    Some(Restore(earlier))
+}
+
 /// Runs the body of `main`. Unix needs no preparation.
 pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
     main()

@@ -5,6 +5,7 @@
 
 pub mod completions;
 mod help;
+mod hints;
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
 mod platform;
@@ -12,7 +13,6 @@ mod platform;
 mod reference;
 
 use std::ffi::OsString;
-use std::path::Path;
 use std::process::ExitCode;
 
 use cairn_cli::context::selection;
@@ -20,7 +20,7 @@ use cairn_cli::executor::{runtime, single_threaded};
 use cairn_cli::output::{Format, Output};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::{
     Arg, ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
 };
@@ -132,7 +132,10 @@ fn execute<S: Default>(
     parse: impl FnOnce(&[OsString]) -> Result<(ArgMatches, S), Exit>,
     serve: impl FnOnce(platform::Cmd, &S, Format) -> Result<Exit, Failure>,
 ) -> ExitCode {
-    let arguments: Vec<OsString> = std::env::args_os().collect();
+    let mut arguments: Vec<OsString> = std::env::args_os().collect();
+    if let Some(word) = arguments.get_mut(1).filter(|word| *word == "version") {
+        *word = "--version".into();
+    }
     if arguments.len() <= 1 {
         output::line(command().render_help().to_string().trim_end());
         return output::exit_code(Exit::Ok).into();
@@ -152,6 +155,7 @@ fn execute<S: Default>(
     };
     let format = cli.output.error_format();
     let exit = run(cli, |cmd, format| serve(cmd, &settings, format)).unwrap_or_else(|failure| {
+        let failure = hints::for_failure(&command(), failure, &words(&arguments));
         output::failure(format, &failure);
         failure.exit
     });
@@ -217,7 +221,7 @@ fn run(
         Cmd::Lsp(args) => lsp::run(&args),
         Cmd::Completions(args) => completions::run(&args, command()),
         Cmd::Man(args) => completions::man(&args, command()),
-        Cmd::Rollout(args) => single_threaded()?.block_on(rollout::run(&args, format)),
+        Cmd::Rollout(args) => single_threaded()?.block_on(rollout::run_alone(&args, format)),
         Cmd::Rollback(args) => single_threaded()?.block_on(rollback::run(&args, format)),
         Cmd::Kill(args) => single_threaded()?.block_on(kill::run(&args, format)),
         cmd => runtime()?.block_on(async {
@@ -269,37 +273,22 @@ fn change_command(arguments: &[OsString]) -> Option<clap::Command> {
 
 /// Prints a clap error. Help and version requests succeed; anything else is a usage error.
 fn report_parse_error(error: &clap::Error, arguments: &[OsString]) -> Exit {
-    let text = error.to_string();
-    match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
-            output::line(text.trim_end());
-            return output::exit_code(Exit::Ok);
-        }
-        _ => {}
+    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
+        output::line(error.to_string().trim_end());
+        return output::exit_code(Exit::Ok);
     }
-    let text = text.trim().strip_prefix("error: ").unwrap_or(text.trim());
     let format = if wants_json(arguments) { Format::Json } else { Format::Table };
-    let failure = match rules_without_flag(error, arguments) {
-        Some(path) => Failure::usage(text).hint(format!("write `--rules {path}`")),
-        None => Failure::usage(text),
-    };
-    output::failure(format, &failure);
+    output::failure(format, &hints::for_parse_error(&command(), error, &words(arguments)));
     Exit::Usage
+}
+
+fn words(arguments: &[OsString]) -> Vec<String> {
+    arguments.iter().map(|argument| argument.to_string_lossy().into_owned()).collect()
 }
 
 fn wants_json(arguments: &[OsString]) -> bool {
     arguments.windows(2).any(|pair| (pair[0] == "-o" || pair[0] == "--output") && pair[1] == "json")
         || arguments.iter().any(|argument| argument == "-ojson" || argument == "--output=json")
-}
-
-/// Returns an existing path that was passed positionally to a subcommand that expects `--rules PATH`.
-fn rules_without_flag(error: &clap::Error, arguments: &[OsString]) -> Option<String> {
-    let Some(ContextValue::String(path)) = error.get(ContextKind::InvalidArg) else { return None };
-    let command = command();
-    let cmd = arguments.iter().skip(1).find_map(|name| command.find_subcommand(name))?;
-    let has_flag = cmd.get_arguments().any(|argument| argument.get_long() == Some("rules"));
-    (error.kind() == ErrorKind::UnknownArgument && has_flag && Path::new(path).exists())
-        .then(|| path.clone())
 }
 
 // Former names.

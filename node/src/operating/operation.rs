@@ -7,7 +7,7 @@ use cairn_cli::output::{self, Format};
 use cairn_client::address::Address;
 use cairn_client::{Client, channel, directive};
 use cairn_control::command::guard::Snapshot;
-use cairn_control::command::plan::{NO_CONTROLLER_KEY, NO_GAME_GATES};
+use cairn_control::command::plan::{self, NO_CONTROLLER_KEY, NO_GAME_GATES};
 use cairn_control::command::{Author, Change, Goal, breaking};
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollout};
@@ -211,6 +211,12 @@ impl<'a> Operation<'a> {
             "generation {}: the desired version is {}{detail}",
             goal.generation, goal.version
         ));
+        let started = change
+            .and_then(|change| change.rollout.as_ref())
+            .filter(|one| one.step == 0 && self.current.digest != Some(goal.digest));
+        if let Some(rollout) = started {
+            self.note(&plan::describe(rollout));
+        }
     }
 }
 

@@ -75,7 +75,7 @@ pub struct Args {
 /// # Errors
 /// As `rollout`; exit code 2 if there is no version to roll back to.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let staging = args.steps.strategy(args.staged)?;
+    let staging = args.steps.checked(args.staged)?;
     let author = author(args.record.actor(), &args.record.reason);
     let channel_name = args.channel.channel.as_deref();
     let operation = Operation::for_channel(channel_name, &args.node, author, format).await?;

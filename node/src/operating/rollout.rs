@@ -2,13 +2,15 @@
 
 use cairn_authoring::plan::checkout::Checkout;
 use cairn_authoring::plan::reverts::{self, New};
-use cairn_authoring::plan::served;
+use cairn_authoring::plan::{self, served};
+use cairn_authoring::version::Version as Compiled;
 use cairn_cli::flags::{ChannelArgs, ChannelSource, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_client::compare::Downloads;
 use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::{self, Change, Goal, Planner, breaking};
+use cairn_gossip::BundleRef;
 use cairn_types::channels::{Channel, Proposed};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -29,6 +31,8 @@ const EXAMPLES: &str = "Examples:
   cairn rollout 1.4.2 --reason \"autumn event\" --steps 1%,10%,50%,100% --bake 5m --watch
   # start in one zone and promote manually
   cairn rollout 1.4.2 --reason \"autumn event\" --steps zone=test,100% --manual
+  # dry run: show the changes and the steps
+  cairn rollout 1.4.2 --steps label=canary --plan
   # watch a running rollout
   cairn rollout status --watch
   # advance to the next step now
@@ -48,7 +52,8 @@ pub struct Args {
     #[arg(required = true)]
     version: Option<String>,
     /// Reason to record in the audit history
-    #[arg(long, value_name = "TEXT", required = true, value_parser = non_empty)]
+    #[arg(long, value_name = "TEXT", required_unless_present = "plan", value_parser = non_empty)]
+    #[arg(default_value_if("plan", "true", "plan"))]
     reason: Option<String>,
     /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = non_empty)]
@@ -66,6 +71,9 @@ pub struct Args {
     /// superseded
     #[arg(long)]
     watch: bool,
+    /// Dry run: show the changes and the steps, and release nothing
+    #[arg(long, conflicts_with = "watch")]
+    plan: bool,
     #[command(flatten)]
     steps: StepArgs,
     // Precedes `channel`, which consumes the argument.
@@ -190,7 +198,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let (Some(requested), Some(reason)) = (&args.version, &args.reason) else {
         return Err(Failure::usage("specify a version and --reason"));
     };
-    let steps = args.steps.strategy(false)?;
+    let steps = args.steps.checked(false)?;
     let author = author(actor(args.actor.as_deref()), reason);
     let name = args.channel.channel.as_deref();
     let operation = Operation::for_channel(name, &args.node, author, format).await?;
@@ -199,7 +207,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let (target, published) =
         channel::find_described(&client, &operation.current.channel, requested).await?;
     if !args.channel_source.is_named && !published.also_in.is_empty() {
-        confirm_channel(&operation.current.channel, &published).await?;
+        confirm_channel(&operation.current.channel, &published, args.plan).await?;
     }
     if let Some(publisher) = published.authorship.publisher.as_ref().filter(|one| one.revoked) {
         output::note(&sanitize(&format!(
@@ -217,7 +225,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         Ok(change.map(|change| Change { revision: revision.clone(), ..change }))
     };
     // Validate first: these checks need no download.
-    decide(&operation.current)?;
+    let planned = decide(&operation.current)?;
     let release = (&target, strategy.is_some());
     let options = (format, args.node.timeout);
     let checked = operation.current.clone();
@@ -227,8 +235,11 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     let check = || {
         Box::pin(preflight::check(&downloads, (&checked, &status), release, is_guarded, options))
     };
+    if args.plan {
+        show_plan(&operation, &target, planned.as_ref(), format).await?;
+    }
     // The comparison delays the release only if it can refuse it.
-    let summary = if is_guarded { check().await? } else { None };
+    let summary = if is_guarded || args.plan { check().await? } else { None };
     if breaking::baseline(&checked, &target, strategy.is_some()).is_some() {
         if let Some(notice) = served::rollout_notice(&checked) {
             output::note(&format!("warning: {}", sanitize(&notice)));
@@ -236,6 +247,10 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
         let new = (New::Published(&target), revision.as_deref().map(Checkout::Revision));
         let timeout = args.node.timeout.min(REVERTS_TIMEOUT);
         reverts::find(&downloads, &checked, new, timeout).await.print();
+    }
+    if args.plan {
+        warn_without_leader(planned.as_ref(), &status);
+        return Ok(Exit::Ok);
     }
     let wait = operation.start_wait();
     let (goal, change) = operation.record(Retry::Never, decide).await?;
@@ -270,16 +285,69 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
+/// Prints what releasing `target` would change, and in which steps.
+async fn show_plan(
+    operation: &Operation<'_>,
+    target: &BundleRef,
+    change: Option<&Change>,
+    format: Format,
+) -> Result<(), Failure> {
+    let Operation { client, current, .. } = operation;
+    match current.stable_versions().first() {
+        Some(live) => {
+            let (old, new) = (
+                Compiled::download(client, live).await?,
+                Compiled::download(client, target).await?,
+            );
+            plan::between(&old, &new, plan::instant(None)?, false, format)?;
+        }
+        None if format == Format::Json => {
+            output::json(&serde_json::json!({"old": null, "new": target.version}))?
+        }
+        None => output::line(&sanitize(&format!("{} would be the first version", target.version))),
+    }
+    let how = match change.map(|change| &change.rollout) {
+        None => "this release is already recorded".to_owned(),
+        Some(None) => "all nodes would change at once".to_owned(),
+        Some(Some(rollout)) => command::plan::describe(rollout),
+    };
+    output::note(&sanitize(&format!("{}: {how}", current.channel)));
+    output::note("dry run: nothing was changed");
+    Ok(())
+}
+
+/// Like [`run`], for a process that runs nothing else. After Ctrl-C it says what goes on, and exits with 130.
+///
+/// # Errors
+/// As [`run`].
+pub async fn run_alone(args: &Args, format: Format) -> Result<Exit, Failure> {
+    if args.plan || !matches!(args.action, None | Some(Action::Status(_))) {
+        return run(args, format).await;
+    }
+    tokio::select! {
+        biased;
+        () = cairn_cli::signal::interrupted() => {}
+        result = run(args, format) => return result,
+    }
+    output::note(
+        "\ninterrupted; a rollout that has started continues\n  hint: `cairn rollout status --watch` follows it, and `cairn rollout abort --reason TEXT` rolls it back",
+    );
+    std::process::exit(130)
+}
+
 /// Warns that the default channel may not be the intended one, and asks on a terminal.
 async fn confirm_channel(
     channel: &str,
     Version { version, also_in, .. }: &Version,
+    is_dry_run: bool,
 ) -> Result<(), Failure> {
     output::note(&sanitize(&format!(
         "warning: {version} is also a version of {}; without --channel, this changes {channel}",
         also_in.join(" and ")
     )));
-    if output::confirm(&format!("Roll out {version} on {channel}?")).await == Some(false) {
+    if !is_dry_run
+        && output::confirm(&format!("Roll out {version} on {channel}?")).await == Some(false)
+    {
         return Err(Failure::new(Exit::Conflict, "nothing was changed")
             .hint("name the channel with --channel"));
     }

@@ -1,5 +1,7 @@
 //! `cairn status`: shows live versions, members and problems.
 
+mod filter;
+
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _};
 use std::time::Duration;
@@ -42,6 +44,9 @@ pub struct Args {
     /// List every member and game. Without it, a terminal shows a summary of more than 20 members
     #[arg(long)]
     all: bool,
+    /// Leave out other channels and their hosts, also for --check. Neither CAIRN_CHANNEL nor a context sets this
+    #[arg(long, value_name = "CHANNEL", value_parser = cairn_cli::context::parse_channel)]
+    channel: Option<String>,
     #[command(flatten)]
     node: NodeArgs,
 }
@@ -53,7 +58,12 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         channel::loaded_status(&client).await?;
     }
     // `-o json` passes on the fields of a newer agent too.
-    let json: Value = client.read("/v1/status").await?;
+    let mut json: Value = client.read("/v1/status").await?;
+    if let Some(name) = &args.channel {
+        // A mistyped name must not pass the check.
+        channel::read(&client, name).await?;
+        filter::retain_channel(&mut json, name);
+    }
     match format {
         Format::Json => output::json(&json)?,
         Format::Table => {
@@ -61,10 +71,12 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 Failure::internal(format!("cannot decode the agent's status: {error}"))
             })?;
             // A controller that serves no channel shows the fleet's channels.
-            let fleet_channels = match status.channels.is_empty() {
+            let mut fleet_channels = match status.channels.is_empty() {
                 true => client.read::<Channels>("/v1/channels").await?.channels,
                 false => Vec::new(),
             };
+            fleet_channels
+                .retain(|one| args.channel.as_ref().is_none_or(|name| *name == one.channel));
             let may_summarize = !args.all && io::stdout().is_terminal();
             output::line(&render(&status, &fleet_channels, may_summarize));
         }

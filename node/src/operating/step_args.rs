@@ -14,7 +14,7 @@ const DEFAULT_BAKE: Duration = Duration::from_secs(300);
 /// The strategy of a staged rollout.
 #[derive(Clone, Debug, clap::Args)]
 pub struct StepArgs {
-    /// Steps of a staged rollout, such as 1%,10%,100%; a step can also be zone=NAME or label=NAME
+    /// Steps of a staged rollout, such as 1%,10%,100%; a step can also be zone=NAME or label=NAME. A last step of 100% is always added
     #[arg(long, value_name = "STEPS", value_delimiter = ',')]
     steps: Vec<Step>,
     /// Time that a step must stay healthy before the next one starts [default: 5m]
@@ -71,6 +71,15 @@ impl StepArgs {
             Failure::usage(reason).hint("combine several conditions in one query or command")
         })?;
         Ok(Some(self.gates().apply(plan::strategy(self.steps.clone(), self.bake())?)))
+    }
+
+    /// Like [`StepArgs::strategy`], and warns of steps that add no node.
+    pub(super) fn checked(&self, is_staged: bool) -> Result<Option<RolloutStrategy>, Failure> {
+        let strategy = self.strategy(is_staged)?;
+        plan::shrinking_steps(&self.steps)
+            .iter()
+            .for_each(|warning| cairn_cli::output::note(warning));
+        Ok(strategy)
     }
 
     pub fn steps(&self) -> &[Step] {

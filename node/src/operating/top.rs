@@ -1,6 +1,6 @@
 //! `cairn top`: the console's overview in a terminal.
 
-use std::io::IsTerminal as _;
+use std::io::{IsTerminal as _, Read as _};
 
 use cairn_authoring::diagnostics::colour_on_stdout;
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
@@ -12,7 +12,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 const EXAMPLES: &str = "Examples:
-  cairn top          # refresh continuously, until Ctrl-C
+  cairn top          # refresh continuously, until q or Ctrl-C
   cairn top | cat    # print once
   cairn top -o json  # print once, for scripts";
 
@@ -36,7 +36,7 @@ pub struct Args {
     node: NodeArgs,
 }
 
-/// Refreshes the overview until a termination signal. Prints it once for JSON or if stdout is not a terminal.
+/// Refreshes the overview until `q` or a termination signal. Prints it once for JSON or if stdout is not a terminal.
 ///
 /// # Errors
 /// Exit code 6 if the first request to the agent fails.
@@ -53,6 +53,15 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         return Ok(Exit::Ok);
     }
     let mut stop = Stop::install()?;
+    let keyboard = cairn_platform::read_keys();
+    let (quit, has_quit) = tokio::sync::oneshot::channel();
+    if keyboard.is_some() {
+        // The runtime would wait for a blocking task of its own.
+        std::thread::spawn(|| {
+            let mut keys = std::io::stdin().lock().bytes().map_while(Result::ok);
+            keys.any(|key| key.eq_ignore_ascii_case(&b'q')).then(|| quit.send(()))
+        });
+    }
     output::raw(ENTER);
     let watch = async {
         while output::is_open() {
@@ -68,6 +77,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let result = tokio::select! {
         result = watch => result,
         () = stop.requested() => Ok(()),
+        Ok(()) = has_quit => Ok(()),
     };
     output::raw(LEAVE);
     result.map(|()| Exit::Ok)

@@ -33,6 +33,7 @@ use cairn_types::failure::Failure;
 use cairn_types::{duration, size};
 use tokio::signal::unix::Signal;
 
+use super::ownership::{self, Handover};
 use super::{config, coordinator};
 use crate::serving::node::{self, Node, NodeError};
 use crate::serving::service::Supervisor;
@@ -250,6 +251,29 @@ pub async fn run(
     defects: Defects,
 ) -> Result<Exit, Failure> {
     descriptors::raise_limit();
+    let state = args.state.clone();
+    // A second agent must leave the first one's files alone.
+    let is_unused = !state.as_deref().is_some_and(cairn_store::is_locked);
+    let _handover = Handover::of(state.iter().chain(&args.games).filter(|_| is_unused).cloned());
+    let served = serve(args, settings, command, format, defects).await;
+    served.map_err(|failure| {
+        match state
+            .filter(|_| failure.message.contains("Permission denied"))
+            .map(|state| ownership::check(&state))
+        {
+            Some(Err(cause)) => Failure { exit: failure.exit, ..cause },
+            _ => failure,
+        }
+    })
+}
+
+async fn serve(
+    args: Args,
+    settings: &Settings,
+    command: fn() -> clap::Command,
+    format: Format,
+    defects: Defects,
+) -> Result<Exit, Failure> {
     let (ready_file, log) = (args.ready_file.clone(), args.log.clone());
     let controller_wait = args.await_controller;
     if let Some(path) = &ready_file

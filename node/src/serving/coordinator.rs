@@ -141,7 +141,15 @@ impl Choice {
             Failure::usage(format!("cannot create {}: {error}", state_dir.display()))
                 .hint("choose another directory with --state")
         })?;
-        embedded(Embedded::open(&state_dir.join(EMBEDDED_DIR)))
+        embedded(Embedded::open(&state_dir.join(EMBEDDED_DIR))).map_err(|failure| {
+            match cairn_store::is_locked(state_dir) {
+                true => {
+                    Failure::usage(format!("{} is in use by another agent", state_dir.display()))
+                        .hint("stop that agent, or give this one its own directory with --state")
+                }
+                false => failure,
+            }
+        })
     }
 
     /// Fails as [`Choice::open`] would, but writes nothing.

@@ -11,6 +11,7 @@ pub mod doctor;
 mod dry_run;
 pub mod host_directory;
 pub mod node;
+mod ownership;
 pub mod service;
 pub mod settings;
 pub mod setup;

@@ -22,3 +22,10 @@ impl Stop {
         }
     }
 }
+
+/// Resolves on Ctrl-C, which no longer terminates the process.
+pub async fn interrupted() {
+    if tokio::signal::ctrl_c().await.is_err() {
+        std::future::pending().await
+    }
+}

@@ -46,6 +46,34 @@ pub fn strategy(mut steps: Vec<Step>, bake: Duration) -> Result<RolloutStrategy,
     Ok(RolloutStrategy { steps, bake_ms, gates, paused: false, limits: Limits::default() })
 }
 
+/// Says which steps a rollout takes, including an implied last one, and what advances it.
+pub fn describe(Rollout { steps, bake_ms, paused, .. }: &Rollout) -> String {
+    let steps = Vec::from_iter(steps.iter().map(Step::to_string)).join(" → ");
+    let bake = cairn_types::duration::format_exact(Duration::from_millis((*bake_ms).into()));
+    match paused {
+        true => format!("steps {steps}; only `cairn rollout promote` advances"),
+        false => {
+            format!("steps {steps}; each advances automatically after {bake} without a failure")
+        }
+    }
+}
+
+/// Returns a warning for each percentage that is not above an earlier one.
+pub fn shrinking_steps(steps: &[Step]) -> Vec<String> {
+    let (mut largest, mut warnings) = (0, Vec::new());
+    for step in steps {
+        let Step::BasisPoints(part) = *step else { continue };
+        if part <= largest {
+            warnings.push(format!(
+                "warning: the step {step} adds no node after {}\n  hint: percentages are totals, so list them in ascending order",
+                Step::BasisPoints(largest)
+            ));
+        }
+        largest = largest.max(part);
+    }
+    warnings
+}
+
 /// A live node with games that serves the channel.
 struct Candidate<'a> {
     node: &'a str,
@@ -173,6 +201,20 @@ fn choose_salt(nodes: &[NodeId], steps: &[Step], salts: impl Iterator<Item = u64
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_shrinking_steps_are_warned_of() {
+        let planned = |steps: &str| {
+            strategy(
+                steps.split(',').map(|step| step.parse().unwrap()).collect(),
+                Duration::from_secs(60),
+            )
+            .unwrap()
+        };
+        assert_eq!(shrinking_steps(&planned("1%,zone=eu,10%").steps), [""; 0]);
+        let [warning] = &shrinking_steps(&planned("50%,10%").steps)[..] else { panic!() };
+        assert!(warning.contains("10% adds no node after 50%"), "{warning}");
+    }
 
     #[test]
     fn the_first_step_has_its_share_and_is_never_empty() {

@@ -133,6 +133,11 @@ pub fn user_name() -> String {
     name.or_else(|| acl::current_user().ok()).unwrap_or_else(|| "unknown".to_owned())
 }
 
+/// Returns `None` unless stdin is a console. It keeps its line mode, so keys arrive after Enter.
+pub fn read_keys() -> Option<impl Sized> {
+    std::io::IsTerminal::is_terminal(&std::io::stdin()).then_some(())
+}
+
 /// The columns and rows of the terminal on stdout.
 pub fn terminal_size() -> Option<(usize, usize)> {
     let window = console::screen_buffer_info(HandleRef::stdout()).ok()?.window_rect();

@@ -77,6 +77,9 @@ fn check_keys(dir: &Path, is_controller: bool) -> Vec<Check> {
 
 fn state(dir: &Path) -> Check {
     const CHECK: &str = "state";
+    if let Err(failure) = crate::serving::ownership::check(dir) {
+        return Check::from_failure(CHECK, failure);
+    }
     match cairn_store::check_modes(dir) {
         Ok(()) => Check::ok(CHECK, dir.display().to_string()),
         Err(error) => {

@@ -121,6 +121,15 @@ struct Document<'a> {
 pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exit, Failure> {
     let mut checks = host::run(&args.agent, settings);
     let (of_agent, warnings) = check_agent(args, settings).await;
+    // As beside `cairn dev`: an agent answers, and nothing here describes another.
+    let has_settings = settings.file.is_some()
+        || args.agent.config.is_some()
+        || args.agent.state.is_some()
+        || args.agent.trust.is_some();
+    if !has_settings && !of_agent.iter().any(|one| one.check == "agent" && one.is_finding()) {
+        checks.retain(|one| one.check != "settings");
+        checks.insert(0, Check::skipped("settings", "none were found; the agent has its own"));
+    }
     checks.extend(of_agent);
     checks.extend(host::check_etcd(&args.agent, settings, args.timeout).await);
     let checks = dedup_findings(checks);

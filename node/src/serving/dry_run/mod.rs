@@ -27,6 +27,7 @@ use running::Running;
 /// Fails if this user could not start the agent, after stopping the one that uses its state directory.
 pub(super) async fn run(args: Args, settings: &Settings) -> Result<(), Failure> {
     owner::check(&args, settings)?;
+    args.state.as_deref().map_or(Ok(()), super::ownership::check)?;
     let ready_file = args.ready_file.clone();
     // The directories that the agent would have created by each step.
     let mut created = Vec::new();

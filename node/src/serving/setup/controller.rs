@@ -36,6 +36,9 @@ pub(super) fn set_up(args: &Args) -> Result<Report, Failure> {
 
     // New keys cannot have a history, whoever chose the id.
     let is_new = known.is_none() || keys.is_none();
+    if is_new {
+        super::check_rulesets(&args.channel)?;
+    }
     let are_keys_reused = is_new && keys.is_some();
     let keys = keys.map_or_else(|| KeyDirectory::create(&args.keys), Ok)?;
     let controller_key = keys.controller_key()?;

@@ -40,6 +40,9 @@ pub(super) fn write(args: &Args, out: &Path) -> Result<Report, Failure> {
         }
     }
 
+    if known.is_none() {
+        super::check_rulesets(&args.channel)?;
+    }
     let mut warnings = Vec::new();
     if let Some(keys) = keys.as_ref().filter(|_| !values_file.exists()) {
         warnings.extend(check_reuse(args, keys)?);

@@ -136,6 +136,18 @@ fn existing_fleet(args: &Args, keys: Option<&KeyDirectory>) -> Result<Option<Fle
     keys.map_or(Ok(None), |keys| keys.fleet(args.fleet))
 }
 
+/// Refuses a new fleet's channel if no rule set can have its name. An existing fleet may still list one.
+fn check_rulesets(channels: &[String]) -> Result<(), Failure> {
+    let is_name = |name: &str| {
+        name.starts_with(|first: char| first.is_ascii_lowercase())
+            && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
+    };
+    let mut parts = channels.iter().filter_map(|channel| channel.split_once('/'));
+    let Some((ruleset, name)) = parts.find(|(ruleset, _)| !is_name(ruleset)) else { return Ok(()) };
+    Err(Failure::usage(format!("no rule set can be called `{ruleset}`: a name has a to z, 0 to 9 and _, and starts with a letter"))
+        .hint(format!("use the name in its `ruleset` block, as in --channel {}/{name}", cairn_ruleset::import::word(ruleset))))
+}
+
 /// The warning for keys that may already have a fleet. `written` is what holds the new id.
 fn new_fleet_warning(args: &Args, written: &str) -> String {
     format!(

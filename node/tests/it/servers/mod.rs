@@ -13,6 +13,7 @@ mod editor;
 mod evaluate;
 mod games;
 mod guards;
+mod habits;
 mod host;
 mod init;
 mod key_access;

@@ -1,0 +1,160 @@
+//! The hints for habits from kubectl, Helm and Terraform. They name Cairn's command, and are no aliases.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+use cairn_types::suggest;
+use clap::Command;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+/// The word of a command line that was refused.
+enum Word {
+    OneOf(&'static [&'static str]),
+    Like(fn(&str) -> bool),
+}
+
+use Word::{Like, OneOf};
+
+/// The command of a hint for a word that is no command.
+const UNKNOWN: &str = "";
+/// The command of a hint that applies to all.
+const ANY: &str = "*";
+
+/// A command, a word and the hint, in which `{}` stands for the word. The first match wins.
+#[rustfmt::skip]
+const HINTS: &[(&str, Word, &str)] = &[
+    (UNKNOWN, OneOf(&["diff"]), "`cairn plan RULES` compares rules with the live version"),
+    (UNKNOWN, OneOf(&["get", "describe", "show"]), "`cairn status` shows the fleet, and `cairn rollout status` a staged rollout"),
+    (UNKNOWN, OneOf(&["list", "ls"]), "`cairn channels` lists the channels, and `cairn status` the nodes"),
+    (UNKNOWN, OneOf(&["versions", "releases"]), "`cairn history` lists the released versions, and `cairn pending` the others"),
+    (UNKNOWN, OneOf(&["apply", "deploy", "install", "upgrade"]), "run `cairn publish RULES --version VERSION`, then `cairn rollout VERSION --reason TEXT`"),
+    (UNKNOWN, OneOf(&["validate", "lint"]), "`cairn check RULES` reports errors"),
+    (UNKNOWN, OneOf(&["logs", "log"]), "`cairn history` lists the changes; an agent logs to standard error, as in `journalctl -u cairn`"),
+    (UNKNOWN, OneOf(&["params", "values"]), "`cairn export params` lists the parameters, and `cairn eval param.NAME` reads one"),
+    (UNKNOWN, OneOf(&["undo", "revert"]), "`cairn rollback --reason TEXT` returns to the previous version"),
+    ("config", OneOf(&["use-context"]), "`cairn context use NAME` selects a context"),
+    ("config", OneOf(&["get-contexts", "current-context"]), "`cairn context list` shows the contexts"),
+    ("rollout", OneOf(&["undo"]), "`cairn rollback --reason TEXT` returns to the previous version"),
+    ("rollout", OneOf(&["history"]), "`cairn history` lists the releases"),
+    ("rollback", Like(is_version), "`cairn rollback --to {}` returns to that version, and `--from {}` leaves it"),
+    ("plan", Like(is_version), "`cairn rollout {} --plan` compares a published version with the live one"),
+    ("eval", Like(is_name), "if it is a parameter, write `cairn eval param.{}`"),
+    ("join", Like(is_address), "`cairn join FILE` takes the join string from `cairn setup`; `--seed HOST:PORT` replaces its addresses"),
+    ("status", OneOf(&["--watch", "-w"]), "`cairn top` refreshes continuously"),
+    ("build", Like(is_file_name), "`--out {}` writes the bundle; `-o` selects the output format"),
+    ("rollout", OneOf(&["--dry-run"]), "`cairn rollout VERSION --plan` shows the changes and the steps"),
+    ("rollback", OneOf(&["--dry-run"]), "`cairn rollback --plan` shows what would change"),
+    ("publish", OneOf(&["--dry-run"]), "`cairn plan RULES` shows what would change"),
+    (ANY, OneOf(&["--dry-run"]), "`cairn plan`, `cairn rollout --plan` and `cairn rollback --plan` are the dry runs"),
+    (ANY, OneOf(&["--json"]), "write `-o json`"),
+    (ANY, OneOf(&["--context", "--kube-context"]), "`--in NAME` selects a context of `cairn context list`"),
+    (ANY, OneOf(&["--namespace", "-n"]), "`--channel RULESET/NAME` selects a deployment"),
+    ("check", OneOf(&["--rules"]), "write `cairn check RULES`, without the flag"),
+    ("test", OneOf(&["--rules"]), "write `cairn test RULES`, without the flag"),
+];
+
+fn is_version(word: &str) -> bool {
+    word.contains('.') && word.split('.').take(2).all(|part| part.parse::<u64>().is_ok())
+}
+
+fn is_name(word: &str) -> bool {
+    word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+}
+
+fn is_address(word: &str) -> bool {
+    word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok()
+}
+
+fn is_file_name(word: &str) -> bool {
+    !word.starts_with('-') && word.contains(['.', '/'])
+}
+
+fn find(command: Option<&Command>, word: &str) -> Option<String> {
+    let name = command.map_or(UNKNOWN, Command::get_name);
+    let found = HINTS.iter().find(|(of, pattern, _)| {
+        [name, ANY].contains(of)
+            && match pattern {
+                OneOf(words) => words.contains(&word),
+                Like(matches) => matches(word),
+            }
+    });
+    found.map(|(.., hint)| hint.replace("{}", word)).or_else(|| {
+        // Any other word is taken for a version, even a mistyped subcommand.
+        let known = command.filter(|_| name == "rollout")?.get_subcommands().map(Command::get_name);
+        Some(format!(
+            "did you mean `cairn rollout {}`?",
+            suggest::nearest(word, known).filter(|near| *near != word)?
+        ))
+    })
+}
+
+/// Returns the command of a command line, and the word after it.
+fn split<'a>(cairn: &'a Command, words: &'a [String]) -> (Option<&'a Command>, Option<&'a str>) {
+    let is_output = |at: usize| ["-o", "--output"].contains(&&*words[at]);
+    let first = (1..words.len()).find(|at| !words[*at].starts_with('-') && !is_output(at - 1));
+    let command = first.and_then(|at| cairn.find_subcommand(&words[at]));
+    (
+        command,
+        first
+            .and_then(|at| words.get(at + 1))
+            .map(String::as_str)
+            .filter(|word| !word.starts_with('-')),
+    )
+}
+
+/// Turns the parser's error into a failure. A hint replaces the parser's own guess and its usage line.
+pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[String]) -> Failure {
+    let text = error.to_string();
+    let text = text.trim().strip_prefix("error: ").unwrap_or(text.trim());
+    let (command, operand) = split(cairn, words);
+    let context = |kind| match error.get(kind) {
+        Some(ContextValue::String(word)) => Some(word.as_str()),
+        _ => None,
+    };
+    let word = match error.kind() {
+        ErrorKind::InvalidSubcommand => context(ContextKind::InvalidSubcommand),
+        ErrorKind::UnknownArgument => context(ContextKind::InvalidArg),
+        ErrorKind::InvalidValue => context(ContextKind::InvalidValue),
+        ErrorKind::MissingRequiredArgument => {
+            operand.filter(|_| command.is_some_and(|one| one.get_name() == "rollout"))
+        }
+        _ => None,
+    };
+    let Some(word) = word else { return Failure::usage(text) };
+    let has_rules =
+        command.is_some_and(|one| one.get_arguments().any(|arg| arg.get_long() == Some("rules")));
+    if error.kind() == ErrorKind::UnknownArgument && has_rules && Path::new(word).exists() {
+        return Failure::usage(text).hint(format!("write `--rules {word}`"));
+    }
+    match find(command, word) {
+        Some(hint) if error.kind() == ErrorKind::MissingRequiredArgument => {
+            Failure::usage(format!("`{word}` is neither a version nor a subcommand")).hint(hint)
+        }
+        Some(hint) => Failure::usage(text.lines().next().unwrap_or(text)).hint(hint),
+        None => Failure::usage(text),
+    }
+}
+
+/// Adds a hint to a usage error about the word after the command.
+pub(super) fn for_failure(cairn: &Command, failure: Failure, words: &[String]) -> Failure {
+    let (command, operand) = split(cairn, words);
+    let is_named = |word: &&str| {
+        [format!("no rule `{word}`"), format!("version `{word}`"), format!("cannot read {word}:")]
+            .iter()
+            .any(|text| failure.message.contains(text))
+    };
+    let word = operand.filter(is_named).filter(|_| failure.exit == Exit::Usage);
+    // `build` takes a path there.
+    let command = command.filter(|one| one.get_name() != "build");
+    match (command, word.and_then(|word| find(command, word)), &failure.hint) {
+        // That hint lists the rules.
+        (Some(command), Some(hint), Some(own)) if command.get_name() == "eval" => {
+            let hint = format!("{own}; {hint}");
+            failure.hint(hint)
+        }
+        (Some(_), Some(hint), _) => failure.hint(hint),
+        _ => failure,
+    }
+}
