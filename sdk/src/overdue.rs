@@ -101,6 +101,7 @@ impl Overdue {
 }
 
 #[cfg(test)]
+#[allow(clippy::disallowed_methods, reason = "only the clock can create an `Instant`")]
 mod tests {
     use super::*;
 

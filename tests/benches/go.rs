@@ -1,6 +1,7 @@
 //! Benchmarks one caller's evaluation in Go: on the agent's socket, and in process.
 //!
 //! `CAIRN_LIBRARY` replaces the C library that was built with the bench.
+#![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod common;
 

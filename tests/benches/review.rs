@@ -1,4 +1,5 @@
 //! Benchmarks the review of one added timer in the example: against the live version, and between two folders.
+#![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod common;
 

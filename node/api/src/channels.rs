@@ -115,7 +115,6 @@ fn render_channel(api: &Api, known: &ChannelView) -> Result<Channel, Problem> {
     Ok(channel)
 }
 
-/// Fills in the names that the key list has for the signers, revoked ones included.
 fn kill_event(names: &KeyNames, Record { kill, signed }: Record) -> KillEvent {
     let mut signer = Signer::of(&signed.key);
     signer.iter_mut().for_each(|signer| names.identify(signer));
@@ -123,6 +122,7 @@ fn kill_event(names: &KeyNames, Record { kill, signed }: Record) -> KillEvent {
     KillEvent { rule, off, actor, reason, time_ms, lasts_ms: duration_ms, signer }
 }
 
+/// Fills in the names that the key list has for the signers, revoked ones included.
 fn name_signers(names: &KeyNames, steps: &mut [Step]) {
     for step in steps {
         step.signer.iter_mut().chain(&mut step.plan_signer).for_each(|one| names.identify(one));

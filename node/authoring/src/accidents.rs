@@ -54,7 +54,7 @@ pub fn check(path: &Path) -> Result<Compilation, Failure> {
                 "this version carries an editor's swap or backup files: {}",
                 name_list(&copies)
             ),
-            "delete or `exclude` them, and publish another version",
+            "delete or `exclude` them, and publish another version; a secret in them is now stored in the fleet",
         );
     }
     Ok(compiled)

@@ -110,7 +110,9 @@ fn parse(text: &str) -> Result<Code, Failure> {
             return failure.hint(format!("did you mean `{finding}`?"));
         }
         if near.is_empty() {
-            return failure.hint("codes are written C0412, c412 or 412; `cairn explain` lists all");
+            return failure.hint(
+                "codes are written C0412, c412 or 412; `cairn explain` lists all of the compiler's",
+            );
         }
         let near: Vec<String> =
             near.iter().map(|code| format!("{code} ({})", code.title())).collect();

@@ -394,11 +394,11 @@ fn expiry_merged_with_a_concurrent_kill() {
     assert_eq!(register.latest().expired_kill(), Ok(Some(expired)));
     assert_eq!(register.effective(), &concurrent.kill);
 
-    let (name, value) = crate::archive::kills::entry(&concurrent);
+    let (name, value) = crate::records::kill::history::entry(&concurrent);
     let stored = golden("kill-history.bin", &value);
-    assert_eq!(crate::archive::kills::decode(&name, &stored), Some(concurrent));
-    assert_eq!(crate::archive::kills::decode("another", &stored), None);
-    assert_eq!(crate::archive::kills::decode(&name, &stored[..stored.len() - 1]), None);
+    assert_eq!(crate::records::kill::history::decode(&name, &stored), Some(concurrent));
+    assert_eq!(crate::records::kill::history::decode("another", &stored), None);
+    assert_eq!(crate::records::kill::history::decode(&name, &stored[..stored.len() - 1]), None);
 }
 
 #[test]

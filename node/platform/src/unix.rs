@@ -133,6 +133,17 @@ pub fn read_keys() -> Option<impl Sized> {
     Some(Restore(earlier))
 }
 
+/// Ends the process as an unhandled Ctrl-C would. After a plain exit, a calling script would continue.
+#[allow(unsafe_code, reason = "std cannot restore a signal's default action")]
+pub fn exit_interrupted() -> ! {
+    // SAFETY: Both calls take plain integers, and the default action runs no code of this process.
+    unsafe {
+        libc::signal(libc::SIGINT, libc::SIG_DFL);
+        libc::raise(libc::SIGINT);
+    }
+    std::process::exit(130)
+}
+
 /// Runs the body of `main`. Unix needs no preparation.
 pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
     main()

@@ -21,6 +21,8 @@ use Word::{Like, OneOf};
 const UNKNOWN: &str = "";
 /// The command of a hint that applies to all.
 const ANY: &str = "*";
+/// Stands for any name that is no rule.
+const UNKNOWN_RULE: &str = "no rule";
 
 /// A command, a word and the hint, in which `{}` stands for the word. The first match wins.
 #[rustfmt::skip]
@@ -40,17 +42,20 @@ const HINTS: &[(&str, Word, &str)] = &[
     ("rollout", OneOf(&["history"]), "`cairn history` lists the releases"),
     ("rollback", Like(is_version), "`cairn rollback --to {}` returns to that version, and `--from {}` leaves it"),
     ("plan", Like(is_version), "`cairn rollout {} --plan` compares a published version with the live one"),
-    ("eval", Like(is_name), "if it is a parameter, write `cairn eval param.{}`"),
+    ("kill", OneOf(&["list", "ls"]), "`cairn kill`, without a name, lists the kill switches"),
     ("join", Like(is_address), "`cairn join FILE` takes the join string from `cairn setup`; `--seed HOST:PORT` replaces its addresses"),
     ("status", OneOf(&["--watch", "-w"]), "`cairn top` refreshes continuously"),
-    ("build", Like(is_file_name), "`--out {}` writes the bundle; `-o` selects the output format"),
+    ("build", OneOf(&["-o"]), "`--out FILE` writes the bundle; `-o` selects the output format"),
+    ("build", Like(is_version), "write `--version {}`"),
+    ("eval", OneOf(&[UNKNOWN_RULE]), "a parameter is written `param.NAME`"),
+    ("history", OneOf(&["-n"]), "`--limit COUNT` sets the number of entries"),
     ("rollout", OneOf(&["--dry-run"]), "`cairn rollout VERSION --plan` shows the changes and the steps"),
     ("rollback", OneOf(&["--dry-run"]), "`cairn rollback --plan` shows what would change"),
     ("publish", OneOf(&["--dry-run"]), "`cairn plan RULES` shows what would change"),
     (ANY, OneOf(&["--dry-run"]), "`cairn plan`, `cairn rollout --plan` and `cairn rollback --plan` are the dry runs"),
     (ANY, OneOf(&["--json"]), "write `-o json`"),
     (ANY, OneOf(&["--context", "--kube-context"]), "`--in NAME` selects a context of `cairn context list`"),
-    (ANY, OneOf(&["--namespace", "-n"]), "`--channel RULESET/NAME` selects a deployment"),
+    (ANY, OneOf(&["--namespace", "-n"]), "a deployment is a channel; `cairn channels` lists them"),
     ("check", OneOf(&["--rules"]), "write `cairn check RULES`, without the flag"),
     ("test", OneOf(&["--rules"]), "write `cairn test RULES`, without the flag"),
 ];
@@ -59,16 +64,8 @@ fn is_version(word: &str) -> bool {
     word.contains('.') && word.split('.').take(2).all(|part| part.parse::<u64>().is_ok())
 }
 
-fn is_name(word: &str) -> bool {
-    word.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
-}
-
 fn is_address(word: &str) -> bool {
     word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok()
-}
-
-fn is_file_name(word: &str) -> bool {
-    !word.starts_with('-') && word.contains(['.', '/'])
 }
 
 fn find(command: Option<&Command>, word: &str) -> Option<String> {
@@ -82,7 +79,10 @@ fn find(command: Option<&Command>, word: &str) -> Option<String> {
     });
     found.map(|(.., hint)| hint.replace("{}", word)).or_else(|| {
         // Any other word is taken for a version, even a mistyped subcommand.
-        let known = command.filter(|_| name == "rollout")?.get_subcommands().map(Command::get_name);
+        let known = command
+            .filter(|_| name == "rollout" && !word.starts_with('-'))?
+            .get_subcommands()
+            .map(Command::get_name);
         Some(format!(
             "did you mean `cairn rollout {}`?",
             suggest::nearest(word, known).filter(|near| *near != word)?
@@ -116,10 +116,16 @@ pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[Str
     let word = match error.kind() {
         ErrorKind::InvalidSubcommand => context(ContextKind::InvalidSubcommand),
         ErrorKind::UnknownArgument => context(ContextKind::InvalidArg),
-        ErrorKind::InvalidValue => context(ContextKind::InvalidValue),
-        ErrorKind::MissingRequiredArgument => {
-            operand.filter(|_| command.is_some_and(|one| one.get_name() == "rollout"))
+        ErrorKind::InvalidValue => {
+            let is_path =
+                context(ContextKind::InvalidValue).is_some_and(|value| value.contains(['.', '/']));
+            (is_path
+                && context(ContextKind::InvalidArg)
+                    .is_some_and(|flag| flag.starts_with("--output")))
+            .then_some("-o")
         }
+        ErrorKind::MissingRequiredArgument => operand
+            .filter(|_| command.is_some_and(|one| ["rollout", "kill"].contains(&one.get_name()))),
         _ => None,
     };
     let Some(word) = word else { return Failure::usage(text) };
@@ -130,7 +136,7 @@ pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[Str
     }
     match find(command, word) {
         Some(hint) if error.kind() == ErrorKind::MissingRequiredArgument => {
-            Failure::usage(format!("`{word}` is neither a version nor a subcommand")).hint(hint)
+            Failure::usage(format!("`{word}` is not a subcommand")).hint(hint)
         }
         Some(hint) => Failure::usage(text.lines().next().unwrap_or(text)).hint(hint),
         None => Failure::usage(text),
@@ -139,22 +145,22 @@ pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[Str
 
 /// Adds a hint to a usage error about the word after the command.
 pub(super) fn for_failure(cairn: &Command, failure: Failure, words: &[String]) -> Failure {
-    let (command, operand) = split(cairn, words);
-    let is_named = |word: &&str| {
-        [format!("no rule `{word}`"), format!("version `{word}`"), format!("cannot read {word}:")]
-            .iter()
-            .any(|text| failure.message.contains(text))
+    let (command @ Some(_), Some(word)) = split(cairn, words) else { return failure };
+    let says = |text: String| failure.exit == Exit::Usage && failure.message.contains(&text);
+    let hint = if says(format!("{UNKNOWN_RULE} `{word}`")) {
+        // Its own hint lists the rules.
+        failure
+            .hint
+            .as_ref()
+            .zip(find(command, UNKNOWN_RULE))
+            .map(|(own, hint)| format!("{own}; {hint}"))
+    } else if says(format!("version `{word}`")) || says(format!("cannot read {word}:")) {
+        find(command, word)
+    } else {
+        None
     };
-    let word = operand.filter(is_named).filter(|_| failure.exit == Exit::Usage);
-    // `build` takes a path there.
-    let command = command.filter(|one| one.get_name() != "build");
-    match (command, word.and_then(|word| find(command, word)), &failure.hint) {
-        // That hint lists the rules.
-        (Some(command), Some(hint), Some(own)) if command.get_name() == "eval" => {
-            let hint = format!("{own}; {hint}");
-            failure.hint(hint)
-        }
-        (Some(_), Some(hint), _) => failure.hint(hint),
-        _ => failure,
+    match hint {
+        Some(hint) => failure.hint(hint),
+        None => failure,
     }
 }

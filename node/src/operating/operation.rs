@@ -215,7 +215,7 @@ impl<'a> Operation<'a> {
             .and_then(|change| change.rollout.as_ref())
             .filter(|one| one.step == 0 && self.current.digest != Some(goal.digest));
         if let Some(rollout) = started {
-            self.note(&plan::describe(rollout));
+            output::note(&format!("{}: {}", goal.channel, plan::describe(rollout)));
         }
     }
 }

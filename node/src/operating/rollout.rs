@@ -316,7 +316,7 @@ async fn show_plan(
     Ok(())
 }
 
-/// Like [`run`], for a process that runs nothing else. After Ctrl-C it says what goes on, and exits with 130.
+/// Like [`run`], for a process that runs nothing else. After Ctrl-C it says what goes on, and ends by that signal.
 ///
 /// # Errors
 /// As [`run`].
@@ -332,7 +332,7 @@ pub async fn run_alone(args: &Args, format: Format) -> Result<Exit, Failure> {
     output::note(
         "\ninterrupted; a rollout that has started continues\n  hint: `cairn rollout status --watch` follows it, and `cairn rollout abort --reason TEXT` rolls it back",
     );
-    std::process::exit(130)
+    cairn_platform::exit_interrupted()
 }
 
 /// Warns that the default channel may not be the intended one, and asks on a terminal.

@@ -61,8 +61,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut json: Value = client.read("/v1/status").await?;
     if let Some(name) = &args.channel {
         // A mistyped name must not pass the check.
-        channel::read(&client, name).await?;
-        filter::retain_channel(&mut json, name);
+        let current = channel::read(&client, name).await?;
+        filter::retain_channel(&mut json, name, current.generation);
     }
     match format {
         Format::Json => output::json(&json)?,

@@ -252,9 +252,14 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     descriptors::raise_limit();
     let state = args.state.clone();
-    // A second agent must leave the first one's files alone.
-    let is_unused = !state.as_deref().is_some_and(cairn_store::is_locked);
-    let _handover = Handover::of(state.iter().chain(&args.games).filter(|_| is_unused).cloned());
+    let roots = args.servers(settings).unwrap_or_default().into_iter().filter_map(|server| {
+        match server.layout {
+            cairn_servers::Layout::Current { root } => Some(root),
+            _ => None,
+        }
+    });
+    let written = args.games.clone().into_iter().chain(roots);
+    let _handover = state.as_deref().and_then(|state| Handover::of(state, written));
     let served = serve(args, settings, command, format, defects).await;
     served.map_err(|failure| {
         match state

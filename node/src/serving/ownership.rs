@@ -1,82 +1,94 @@
-//! The files that an agent which ran as root has created in another user's directory.
+//! The files that an agent which ran as root has created in another user's directories.
 
-use std::fs::{File, Metadata};
+use std::fs::{self, File, Metadata};
 use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
 
 use cairn_types::failure::Failure;
 use rustix::fs::{Dir, Mode, OFlags, openat};
 
-/// Maximum depth of the search. The agent's own files are much less deep.
+/// Maximum depth of a search.
 const DEPTH_MAX: usize = 16;
-/// Root's own directory at the top of a volume.
-const LOST_AND_FOUND: &str = "lost+found";
+/// The resolution of file times, which lag behind the clock.
+const CLOCK_TICK: Duration = Duration::from_millis(10);
+/// The entries of a state directory without which an agent cannot work.
+const NEEDED: [&str; 12] = [
+    "lock",
+    "origin.key",
+    "cairn.redb",
+    "cairn.wal",
+    "fleet",
+    "coordinator",
+    "bundles",
+    "fragments",
+    "images",
+    "live",
+    "tmp",
+    "code",
+];
+const OPEN: OFlags =
+    OFlags::RDONLY.union(OFlags::NOFOLLOW).union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
 
-/// Gives root's files in these directories to the directories' owners when it is dropped.
-pub(super) struct Handover(Vec<PathBuf>);
+/// When it is dropped, gives the files that root has created since its start to the owner of the state directory.
+pub(super) struct Handover {
+    owner: Metadata,
+    directories: Vec<PathBuf>,
+    since: SystemTime,
+}
 
 impl Handover {
-    /// Has no effect unless this process is root. The agent stays root, which its hooks may need.
-    pub(super) fn of(directories: impl Iterator<Item = PathBuf>) -> Handover {
-        let is_foreign = |path: &PathBuf| path.metadata().is_ok_and(|found| found.uid() != 0);
-        let is_root = rustix::process::geteuid().is_root();
-        let directories: Vec<_> = directories.filter(|path| is_root && is_foreign(path)).collect();
+    /// Returns `None` unless this process is root, and `state` is another user's and unused. The agent stays root,
+    /// which its hooks may need. `others` are the other directories that it writes to.
+    pub(super) fn of(state: &Path, others: impl Iterator<Item = PathBuf>) -> Option<Handover> {
+        let owner = foreign_owner(state).filter(|_| rustix::process::geteuid().is_root())?;
         // Root runs no machine code of another user's, so it compiles its own.
-        for cache in directories.iter().map(|path| path.join("code")).filter(is_foreign) {
-            let _ = std::fs::remove_dir_all(cache);
+        let cache = state.join("code").join(cairn_sdk::Engine::key());
+        if cache.symlink_metadata().is_ok_and(|found| found.uid() == owner.uid()) {
+            let _ = fs::remove_dir_all(cache);
         }
-        Handover(directories)
+        let directories = others.chain([state.to_owned()]).collect();
+        Some(Handover { owner, directories, since: SystemTime::now() - CLOCK_TICK })
+    }
+
+    /// Enters only the owner's directories and new ones, and follows no link. [`check`] reports what it leaves.
+    fn give(&self, file: &File, depth: usize) {
+        let Ok(found) = file.metadata() else { return };
+        let is_new = found.uid() == 0 && found.created().is_ok_and(|created| created >= self.since);
+        if found.is_dir() && (is_new || found.uid() == self.owner.uid()) && depth > 0 {
+            let entries = Dir::read_from(file).into_iter().flatten().flatten();
+            for entry in entries.filter(|entry| ![c".", c".."].contains(&entry.file_name())) {
+                if let Ok(inner) = openat(file, entry.file_name(), OPEN, Mode::empty()) {
+                    self.give(&inner.into(), depth - 1);
+                }
+            }
+        }
+        if is_new {
+            let _ = fchown(file, Some(self.owner.uid()), Some(self.owner.gid()));
+        }
     }
 }
 
 impl Drop for Handover {
     fn drop(&mut self) {
-        for path in &self.0 {
-            let Ok((owner, directory)) =
-                File::open(path).and_then(|open| Ok((open.metadata()?, open)))
-            else {
-                continue;
-            };
-            // Otherwise the owner could link any file of root's into the directory.
-            let are_links_safe =
-                std::fs::read("/proc/sys/fs/protected_hardlinks").is_ok_and(|flag| flag == b"1\n");
-            give(&directory, &owner, are_links_safe, DEPTH_MAX);
-        }
+        // The owner may have replaced a directory with a link meanwhile, but those in the settings may be links too.
+        let opened = self.directories.iter().filter_map(|path| {
+            let is_roots = path.symlink_metadata().ok()?.uid() == 0;
+            let flags = if is_roots { OPEN - OFlags::NOFOLLOW } else { OPEN };
+            rustix::fs::open(path, flags, Mode::empty()).ok()
+        });
+        opened.for_each(|directory| self.give(&directory.into(), DEPTH_MAX));
     }
 }
 
-/// Follows no symbolic link and enters no other file system. [`check`] reports what this fails to change.
-fn give(directory: &File, owner: &Metadata, are_links_safe: bool, depth: usize) {
-    let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    for entry in Dir::read_from(directory).into_iter().flatten().flatten() {
-        if [".", "..", LOST_AND_FOUND]
-            .iter()
-            .any(|name| name.as_bytes() == entry.file_name().to_bytes())
-        {
-            continue;
-        }
-        let Ok(file) = openat(directory, entry.file_name(), flags, Mode::empty()).map(File::from)
-        else {
-            continue;
-        };
-        let Some(found) = file.metadata().ok().filter(|found| found.dev() == owner.dev()) else {
-            continue;
-        };
-        if found.uid() == 0 && (found.is_dir() || found.nlink() == 1 || are_links_safe) {
-            let _ = fchown(&file, Some(owner.uid()), Some(owner.gid()));
-        }
-        if found.is_dir() && depth > 0 {
-            give(&file, owner, are_links_safe, depth - 1);
-        }
-    }
+fn foreign_owner(state: &Path) -> Option<Metadata> {
+    state.metadata().ok().filter(|owner| owner.uid() != 0 && !cairn_store::is_locked(state))
 }
 
 /// Fails if root's private files keep the owner of a state directory from using it, as after `kill -9`.
 pub(super) fn check(state: &Path) -> Result<(), Failure> {
-    let owner =
-        state.metadata().ok().filter(|owner| owner.uid() != 0 && !cairn_store::is_locked(state));
-    let Some((owner, file)) =
-        owner.and_then(|owner| Some((owner, private_to_root(state, DEPTH_MAX)?)))
+    let Some(owner) = foreign_owner(state) else { return Ok(()) };
+    let Some(file) = NEEDED.iter().find_map(|name| private_to_root(state.join(name), DEPTH_MAX))
     else {
         return Ok(());
     };
@@ -88,13 +100,11 @@ pub(super) fn check(state: &Path) -> Result<(), Failure> {
     .hint(format!("stop any agent that runs as root, then: chown -R {user}:{group} {state}")))
 }
 
-fn private_to_root(directory: &Path, depth: usize) -> Option<PathBuf> {
-    let mut entries = std::fs::read_dir(directory).ok()?.flatten();
-    entries.find_map(|entry| {
-        let found = entry.metadata().ok().filter(|_| entry.file_name() != LOST_AND_FOUND)?;
-        if found.uid() == 0 && found.mode() & 0o066 == 0 {
-            return Some(entry.path());
-        }
-        (found.is_dir() && depth > 0).then(|| private_to_root(&entry.path(), depth - 1))?
-    })
+fn private_to_root(path: PathBuf, depth: usize) -> Option<PathBuf> {
+    let found = path.symlink_metadata().ok()?;
+    if found.uid() == 0 && found.mode() & 0o066 == 0 {
+        return Some(path);
+    }
+    let mut entries = fs::read_dir(path).ok().filter(|_| found.is_dir() && depth > 0)?.flatten();
+    entries.find_map(|entry| private_to_root(entry.path(), depth - 1))
 }

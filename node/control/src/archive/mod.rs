@@ -8,7 +8,7 @@
 //! | `identity/cluster`, `identity/fleet` | hexadecimal text, create-only | [`identity`] |
 //! | `notice/{keys,epoch,kill}/<digest>`, `notice-{receipt,outbox}/<digest>` | a signed notice | [`notices`] |
 //! | `history/<channel>/<generation>-<digest>` | a signed directive | [`history`] |
-//! | `kills/<time>-<counter>-<digest>` | a signed kill or unkill | [`kills`] |
+//! | `kills/<time>-<counter>-<digest>` | a signed kill or unkill | `records::kill::history` |
 //! | `bundle/<digest>` | a signed head and its envelope | [`content`] |
 //! | `chunk/<digest>/<index>` | a piece of a fragment | [`content`] |
 //! | `timers/<channel>` | a signed checkpoint, which the leader overwrites | `timers::ledger` |
@@ -24,7 +24,6 @@ pub mod content;
 pub(crate) mod digests;
 pub mod history;
 pub mod identity;
-pub mod kills;
 pub mod notices;
 
 use bytes::Bytes;
@@ -62,13 +61,13 @@ pub struct Plan<T> {
     pub skipped: Vec<SkippedRecord>,
 }
 
-fn encode(record: &impl Serialize) -> Bytes {
+pub(crate) fn encode(record: &impl Serialize) -> Bytes {
     // Serialising these types into memory cannot fail.
     postcard::to_extend(record, vec![FORMAT]).unwrap_or_default().into()
 }
 
 /// Decodes a record, skipping the fields of later releases.
-fn decode<T: DeserializeOwned>(value: &[u8], bytes_max: usize) -> Result<T, String> {
+pub(crate) fn decode<T: DeserializeOwned>(value: &[u8], bytes_max: usize) -> Result<T, String> {
     match value.split_first() {
         _ if value.len() > bytes_max => Err(format!("more than {bytes_max} bytes")),
         Some((&FORMAT, body)) => match postcard::take_from_bytes(body) {

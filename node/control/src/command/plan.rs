@@ -58,11 +58,15 @@ pub fn describe(Rollout { steps, bake_ms, paused, .. }: &Rollout) -> String {
     }
 }
 
-/// Returns a warning for each percentage that is not above an earlier one.
+/// Returns a warning for each percentage that is not above an earlier one, and each step after all nodes.
 pub fn shrinking_steps(steps: &[Step]) -> Vec<String> {
     let (mut largest, mut warnings) = (0, Vec::new());
     for step in steps {
-        let Step::BasisPoints(part) = *step else { continue };
+        let part = match *step {
+            Step::BasisPoints(part) => part,
+            _ if largest == FULL_SHARE => largest,
+            _ => continue,
+        };
         if part <= largest {
             warnings.push(format!(
                 "warning: the step {step} adds no node after {}\n  hint: percentages are totals, so list them in ascending order",
@@ -212,6 +216,7 @@ mod tests {
             .unwrap()
         };
         assert_eq!(shrinking_steps(&planned("1%,zone=eu,10%").steps), [""; 0]);
+        assert_eq!(shrinking_steps(&planned("100%,label=canary").steps[..2]).len(), 1);
         let [warning] = &shrinking_steps(&planned("50%,10%").steps)[..] else { panic!() };
         assert!(warning.contains("10% adds no node after 50%"), "{warning}");
     }

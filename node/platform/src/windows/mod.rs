@@ -133,6 +133,11 @@ pub fn user_name() -> String {
     name.or_else(|| acl::current_user().ok()).unwrap_or_else(|| "unknown".to_owned())
 }
 
+/// Ends the process as an unhandled Ctrl-C would, with `STATUS_CONTROL_C_EXIT`.
+pub fn exit_interrupted() -> ! {
+    std::process::exit(0xC000_013A_u32.cast_signed())
+}
+
 /// Returns `None` unless stdin is a console. It keeps its line mode, so keys arrive after Enter.
 pub fn read_keys() -> Option<impl Sized> {
     std::io::IsTerminal::is_terminal(&std::io::stdin()).then_some(())

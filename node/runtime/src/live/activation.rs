@@ -361,7 +361,8 @@ rule "cheer" {
             (2, 4, [Some(1), Some(2), None], &[1, 2]),
             (3, 5, [Some(1), Some(2), Some(3)], &[1, 2, 3]),
             (4, 3, [Some(4), Some(2), Some(3)], &[4]),
-            (5, 6, [Some(4), Some(2), Some(3)], &[4]),
+            (5, 6, [Some(4), Some(2), Some(3)], &[4, 5]),
+            (6, 7, [Some(4), Some(2), Some(3)], &[4, 5]),
         ] {
             let (digest, version) = (digest_of(&generation), "1.0.0".to_owned());
             let record = ActivationRecord { generation, digest, version };

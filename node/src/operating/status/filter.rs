@@ -6,7 +6,8 @@ use serde_json::Value;
 const MESSAGES: [&str; 3] = ["problems", "warnings", "game_warnings"];
 
 /// Removes what concerns only other channels, or their hosts. What concerns the fleet or a controller stays.
-pub(super) fn retain_channel(status: &mut Value, channel: &str) {
+/// `generation` is the channel's current one.
+pub(super) fn retain_channel(status: &mut Value, channel: &str, generation: u64) {
     let is_other = |entry: &Value| entry["channel"].as_str().is_some_and(|name| name != channel);
     let is_relevant = |member: &Value| {
         let served = member["channels"].as_array().map_or(&[][..], Vec::as_slice);
@@ -20,8 +21,19 @@ pub(super) fn retain_channel(status: &mut Value, channel: &str) {
     // Two nodes may have one name.
     let mut kept = status["members"].as_array().cloned().unwrap_or_default();
     kept.push(serde_json::json!({"name": status["name"]}));
+    // A member has one finding for all its channels, which names only one of them.
+    let is_ill = |member: &&Value| {
+        let mut served =
+            member["channels"].as_array().into_iter().flatten().filter(|one| !is_other(one));
+        served.any(|one| {
+            !one["rejected"].is_null() || one["active_generation"].as_u64() < Some(generation)
+        })
+    };
+    let ill: Vec<Value> = kept.iter().filter(is_ill).cloned().collect();
     let findings = extract(status, "findings", |finding| {
-        is_other(finding)
+        let is_shared =
+            ["version_rejected", "member_lagging"].iter().any(|code| finding["code"] == *code);
+        (is_other(finding) && !(is_shared && has(&ill, &finding["node"])))
             || (finding["channel"].is_null()
                 && has(&dropped, &finding["node"])
                 && !has(&kept, &finding["node"]))
@@ -66,9 +78,23 @@ mod tests {
             ],
             "problems": ["etcd", "p is down", "s is down", "staging lags"],
         });
-        retain_channel(&mut status, "g/prod");
+        retain_channel(&mut status, "g/prod", 2);
         assert_eq!(status["problems"], json!(["etcd", "p is down"]));
         assert_eq!(status["members"], json!([member("p", "g/prod")]));
         assert_eq!(status["channels"], json!([{"channel": "g/prod"}]));
+    }
+
+    #[test]
+    fn a_host_that_lags_on_both_channels_fails_the_check_of_each() {
+        for (active, problems) in [(1, json!(["h lags"])), (2, json!([]))] {
+            let channels = json!([{"channel": "g/prod", "active_generation": active}, {"channel": "g/staging"}]);
+            let mut status = json!({
+                "members": [{"name": "h", "channels": channels}],
+                "findings": [{"code": "member_lagging", "message": "h lags", "node": "h", "channel": "g/staging"}],
+                "problems": ["h lags"],
+            });
+            retain_channel(&mut status, "g/prod", 2);
+            assert_eq!(status["problems"], problems);
+        }
     }
 }

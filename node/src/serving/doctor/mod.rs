@@ -123,6 +123,7 @@ pub async fn run(args: &Args, settings: &Settings, format: Format) -> Result<Exi
     let (of_agent, warnings) = check_agent(args, settings).await;
     // As beside `cairn dev`: an agent answers, and nothing here describes another.
     let has_settings = settings.file.is_some()
+        || super::config::file_error(None).is_some()
         || args.agent.config.is_some()
         || args.agent.state.is_some()
         || args.agent.trust.is_some();

@@ -119,7 +119,7 @@ fn history_rollback_and_the_console_show_the_same_changes() {
     let channel = history["channel"].as_str().unwrap();
     let changes = page(&format!("/changes?channel={channel}&old=1.0.0&new=2.0.0"));
     for part in [
-        "weapons[axe].damage: <del>12</del> → <ins>14</ins>",
+        "weapons[axe].damage: </span><del>12</del> → <ins>14</ins>",
         "<del>-hello</del><br><ins>+&#9;&lt;script&gt;\\u001b[31m\\u202e</ins>",
     ] {
         assert!(changes.contains(part), "{part:?} in {changes}");

@@ -27,7 +27,8 @@ fn start(flags: &str) -> (TempDir, Server, Cli) {
 }
 
 fn publish_other_odds(home: &Path, cli: &Cli, version: &str) -> String {
-    let table = "loot_table \"extra\" {\n  id = \"game/extra\"\n  entry \"gem\" { weight = 1 }\n}\n";
+    let table =
+        "loot_table \"extra\" {\n  id = \"game/extra\"\n  entry \"gem\" { weight = 1 }\n}\n";
     files::write(home.join("my-game/zz.rules.hcl"), table);
     cli.stderr(0, &format!("publish my-game --version {version}"))
 }
@@ -43,7 +44,10 @@ fn each_guess_keeps_its_exit_code_and_names_the_right_command() {
         let hints =
             Vec::from_iter(text.lines().filter_map(|line| line.trim().strip_prefix("hint: ")));
         assert!(!text.contains("tip:"), "{text}");
-        format!("$ cairn {guess}\n{} {}\n", output.code().unwrap(), hints.join(" | "))
+        format!("$ cairn {guess}\n{} {}", output.code().unwrap(), hints.join(" | "))
+            .trim_end()
+            .to_owned()
+            + "\n"
     });
     let answers = String::from_iter(answers);
     assert!(answers == SNAPSHOT, "habits.txt would be:\n{answers}");
@@ -128,7 +132,8 @@ fn a_rollout_says_what_it_will_do_and_that_it_continues() {
     let foreground = cli.program("env").arg("--default-signal=INT").arg(CAIRN);
     let mut watch = foreground.spawn("rollout 1.1.0 --steps label=canary --reason test --watch");
     watch.until_stderr(steps);
-    watch.stop(Signal::INT).exits(130).prints(&["a rollout that has started continues"]);
+    let interrupted = watch.stop(Signal::INT).prints(&["a rollout that has started continues"]);
+    assert_eq!(interrupted.code(), None, "only the signal stops a calling script");
     assert!(cli.ok("rollout status").contains("1.1.0"));
 }
 
@@ -153,7 +158,12 @@ fn q_leaves_top() {
     let (home, server, _) = start("");
     let (line, screen) = (format!("{CAIRN} top --addr {}", server.api), home.path().join("screen"));
     let mut terminal = Command::new("script");
-    terminal.env("SHELL", "/bin/sh").args(["-qefc", &line]).arg(&screen).stdin(Stdio::piped()).stdout(Stdio::null());
+    terminal
+        .env("SHELL", "/bin/sh")
+        .args(["-qefc", &line])
+        .arg(&screen)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null());
     let mut top = terminal.spawn().unwrap();
     until(|| fs::read_to_string(&screen).is_ok_and(|text| text.contains("1.0.0")));
     top.stdin.as_mut().unwrap().write_all(b"q").unwrap();
@@ -182,15 +192,19 @@ fn an_agent_that_ran_as_root_leaves_the_directory_to_its_owner() {
     let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let path = |name: &str| home.path().join(name);
-    let flags = "--embedded --gossip 127.0.0.1:0 --channel my_game/prod --state state";
+    let flags =
+        "--embedded --gossip 127.0.0.1:0 --channel my_game/prod --state state --games games";
     let as_root = launch::agent(home.path(), &cairn().dir(home.path())).args(flags);
     cairn().dir(home.path()).ok("init my-game");
     copy_program(&path("cairn"));
     fs::create_dir(path("state")).unwrap();
     fs::set_permissions(path("state"), fs::Permissions::from_mode(0o700)).unwrap();
     Cli::new("chown").args(&format!("-R {USER}:{USER}")).ok(&[home.path()]);
-    files::write(path("roots"), "");
-    std::os::unix::fs::symlink(path("roots"), path("state/link")).unwrap();
+    files::write(path("state/backup"), "");
+    fs::set_permissions(path("state/backup"), fs::Permissions::from_mode(0o600)).unwrap();
+    // Its file time must precede the agent's start.
+    let written = path("state/backup").metadata().unwrap().created().unwrap();
+    until(|| written.elapsed().unwrap().as_millis() > 20);
     let setpriv = Cli::new("setpriv")
         .dir(home.path())
         .args(&format!("--reuid {USER} --regid {USER} --clear-groups ./cairn"));
@@ -204,7 +218,9 @@ fn an_agent_that_ran_as_root_leaves_the_directory_to_its_owner() {
         server.process.stop(signal);
     };
     run(&as_root, "1.0.0", Signal::TERM);
-    assert_eq!(path("roots").metadata().unwrap().uid(), 0);
+    assert_eq!(path("state/backup").metadata().unwrap().uid(), 0);
+    let settings = cairn().dir(home.path()).args("config --trust keys --api 127.0.0.1:0");
+    settings.ok(flags);
     run(&as_root, "1.0.1", Signal::TERM);
     run(&as_owner, "1.0.2", Signal::TERM);
 

@@ -465,7 +465,8 @@ fn monthly_schedules_match_a_count_of_days() {
         (date + Days::new(days)).month() != date.month()
     }
     let weekday = |date: NaiveDate| date.weekday().num_days_from_sunday();
-    let cases: [(&str, u64, &dyn Fn(NaiveDate) -> bool); 6] = [
+    type IsDay<'a> = &'a dyn Fn(NaiveDate) -> bool;
+    let cases: [(&str, u64, IsDay<'_>); 6] = [
         ("* * SUN#1", 28, &|date| weekday(date) == 0 && date.day() <= 7),
         ("* * 7#5", 63, &|date| weekday(date) == 0 && date.day() > 28),
         ("* * FRIL", 28, &|date| weekday(date) == 5 && is_last(date, 7)),

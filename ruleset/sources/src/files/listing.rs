@@ -16,6 +16,8 @@ const ENTRIES_MAX: usize = 200_000;
 const VERSION_CONTROL: [&str; 7] = [".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs"];
 /// Also ignored: Finder and Explorer files, which would make the digest machine-dependent.
 const FILE_MANAGERS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
+/// Other tools' backups. They are only warned of, because leaving them out would change released digests.
+const BACKUP_ENDINGS: [&str; 5] = [".bak", ".orig", ".save", ".kate-swp", "___jb_old___"];
 
 /// Returns the names of which `name` may be an editor's copy: `.NAME.sw?`, `NAME~` or `#NAME#`. Vim adds no second dot
 /// to the name of a hidden file.
@@ -68,8 +70,10 @@ impl Listing {
 
     /// The selected files that are named like an editor's copy, relative to the rule set's folder.
     pub(crate) fn editor_copies(&self) -> impl Iterator<Item = String> {
-        let is_copy =
-            |path: &&String| path.rsplit('/').take(1).flat_map(originals).next().is_some();
+        let is_copy = |path: &&String| {
+            let name = path.rsplit('/').next().unwrap_or_default();
+            originals(name).next().is_some() || BACKUP_ENDINGS.iter().any(|end| name.ends_with(end))
+        };
         self.files.keys().filter(is_copy).map(|path| self.name(path))
     }
 

@@ -1,4 +1,4 @@
-//! `STATE/kills/`: a controller's [history of kill switches](cairn_control::archive::kills).
+//! `STATE/kills/`: a controller's [history of kill switches](cairn_control::records::kill::history).
 //!
 //! A thread of its own writes it after a kill is in effect, so a slow or full disk delays and fails nothing.
 
@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, SyncSender};
 use std::time::Duration;
 
-use cairn_control::archive::kills::{self, KILLS_MAX};
 use cairn_control::records::kill::Record;
+use cairn_control::records::kill::history::{self, KILLS_MAX};
 use cairn_store::Store;
 use tokio::sync::oneshot;
 
@@ -75,7 +75,7 @@ impl KillHistory {
         }
         let path = self.path.clone();
         let read = move || {
-            let read = |name: String| kills::decode(&name, &fs::read(path.join(&name)).ok()?);
+            let read = |name: String| history::decode(&name, &fs::read(path.join(&name)).ok()?);
             names(&path).into_iter().rev().filter_map(read).collect()
         };
         tokio::task::spawn_blocking(read).await.unwrap_or_default()
@@ -89,7 +89,7 @@ fn names(directory: &Path) -> BTreeSet<String> {
 }
 
 fn write(directory: &Path, record: &Record) -> io::Result<()> {
-    let (name, value) = kills::entry(record);
+    let (name, value) = history::entry(record);
     let (target, temporary) = (directory.join(name), directory.join(TEMPORARY));
     if fs::read(&target).is_ok_and(|stored| stored == value) {
         return Ok(());
@@ -102,7 +102,31 @@ fn write(directory: &Path, record: &Record) -> io::Result<()> {
     file.write_all(&value).and_then(|()| file.sync_all())?;
     fs::rename(temporary, target).and_then(|()| File::open(directory)?.sync_all())?;
     let all = names(directory);
-    kills::expired(&all, &all)
+    history::expired(&all, &all)
         .into_iter()
         .try_for_each(|name| fs::remove_file(directory.join(name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_control::records::kill::Kill;
+    use cairn_gossip::Signature;
+    use cairn_gossip::notice::Signed;
+
+    use super::*;
+
+    #[test]
+    fn a_full_history_drops_its_oldest_record() {
+        let directory = tempfile::tempdir().unwrap();
+        let records = Vec::from_iter((0..=KILLS_MAX as u64).map(|time_ms| {
+            let body = Kill { time_ms, ..Kill::default() }.encode().unwrap();
+            Record::new(Signed { body, key: [0; 32], signature: Signature::default() }).unwrap()
+        }));
+        for (name, value) in records[..KILLS_MAX].iter().map(history::entry) {
+            fs::write(directory.path().join(name), value).unwrap();
+        }
+        write(directory.path(), &records[KILLS_MAX]).unwrap();
+        let kept = records[1..].iter().map(|record| history::entry(record).0);
+        assert_eq!(names(directory.path()), kept.collect());
+    }
 }

@@ -8,6 +8,7 @@
 //! them.
 
 mod barrier;
+pub mod history;
 mod record;
 mod register;
 mod table;

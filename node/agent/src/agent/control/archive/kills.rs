@@ -1,11 +1,15 @@
 //! Reconciles the audit history of kill switches with etcd.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_control::archive::kills::{self, KILLS_MAX, PREFIX};
+use cairn_control::archive::identity::FleetMismatch;
+use cairn_control::records::kill::history::{self, KILLS_MAX, PREFIX};
 
-use super::{ArchiveError, Archiver};
+use super::{ArchiveError, Archiver, DIRECTIVE_DELAY};
+
+const RETRY_PERIOD: Duration = Duration::from_secs(5);
 
 impl Archiver {
     /// Requires [`Archiver::verify_fleet`]. No finding depends on the result, since no kill switch does.
@@ -14,13 +18,13 @@ impl Archiver {
         let stored = BTreeSet::from_iter(
             keys.iter().filter_map(|key| Some(key.strip_prefix(PREFIX)?.to_owned())),
         );
-        let own = BTreeMap::from_iter(self.kill_history.read().await.iter().map(kills::entry));
+        let own = BTreeMap::from_iter(self.kill_history.read().await.iter().map(history::entry));
         let names: BTreeSet<String> = own.keys().cloned().collect();
-        let expired = kills::expired(&names, &stored);
+        let expired = history::expired(&names, &stored);
         let newest = stored.iter().skip(expired.len()).rev().take(KILLS_MAX);
         for name in newest.filter(|name| !names.contains(*name)) {
             let value = self.archive.get(&format!("{PREFIX}{name}")).await?.unwrap_or_default();
-            if let Some(record) = kills::verified(name, &value, &self.archive_verifier) {
+            if let Some(record) = history::verified(name, &value, &self.archive_verifier) {
                 self.kill_history.add(&record);
             }
         }
@@ -33,18 +37,27 @@ impl Archiver {
 
     /// Schedules that pass.
     pub(crate) fn kills_changed(&self) {
-        self.work().are_kills_synced = false;
-        self.notices_changed();
+        self.kills_changed.notify_one();
     }
 
-    /// Runs the pass if it is due.
-    pub(super) async fn maintain_kills(&self) {
-        if std::mem::replace(&mut self.work().are_kills_synced, true) {
-            return;
-        }
-        if let Err(error) = self.reconcile_kills().await {
-            tracing::debug!(%error, "cannot store the history of kill switches in etcd");
-            self.work().are_kills_synced = false;
+    /// Runs apart from the other passes, one of which `cairn kill` waits for.
+    pub(super) async fn maintain_kills(&self) -> FleetMismatch {
+        loop {
+            self.kills_changed.notified().await;
+            tokio::time::sleep(DIRECTIVE_DELAY).await;
+            let pass = async {
+                self.verify_fleet(false).await?;
+                self.reconcile_kills().await
+            };
+            match pass.await {
+                Ok(()) => {}
+                Err(ArchiveError::Foreign(foreign)) => return foreign,
+                Err(error) => {
+                    tracing::debug!(%error, "cannot store the history of kill switches in etcd");
+                    tokio::time::sleep(RETRY_PERIOD).await;
+                    self.kills_changed();
+                }
+            }
         }
     }
 }

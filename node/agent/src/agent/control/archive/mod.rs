@@ -66,6 +66,7 @@ pub(crate) struct Archiver {
     content_changed: Notify,
     content_needed: Notify,
     channels_changed: Notify,
+    kills_changed: Notify,
     notices: tokio::sync::Mutex<Mirror>,
     /// Held during a pass over the content.
     content: tokio::sync::Mutex<content::PassState>,
@@ -77,7 +78,6 @@ struct Work {
     is_census_loaded: bool,
     /// The census that etcd is known to have.
     census: Option<bytes::Bytes>,
-    are_kills_synced: bool,
     synced_histories: BTreeSet<String>,
     history_progress: BTreeMap<String, cairn_control::archive::history::Progress>,
     /// The versions that the last pass over the content left in etcd.
@@ -114,6 +114,7 @@ impl Archiver {
             content_changed: Notify::new(),
             content_needed: Notify::new(),
             channels_changed: Notify::new(),
+            kills_changed: Notify::new(),
             notices: tokio::sync::Mutex::default(),
             content: tokio::sync::Mutex::default(),
         }))
@@ -138,6 +139,7 @@ impl Archiver {
         self.work().synced_histories.clear();
         self.work().history_progress.clear();
         self.work().census = None;
+        self.notices_changed();
         self.kills_changed();
         self.bundles_changed();
     }
@@ -178,6 +180,7 @@ impl Archiver {
         tokio::select! {
             never = deferred => never,
             foreign = self.maintain_records() => foreign,
+            foreign = self.maintain_kills() => foreign,
             foreign = self.maintain_content() => foreign,
             foreign = self.restore_content() => foreign,
         }

@@ -48,7 +48,6 @@ impl Archiver {
                 return Err(error);
             }
         }
-        self.maintain_kills().await;
         notices.and(census)
     }
 

@@ -9,7 +9,8 @@ use cairn_gossip::Verify;
 use cairn_gossip::notice::NOTICE_BYTES_MAX;
 use cairn_merkle::Digest;
 
-use crate::records::kill::Record;
+use super::Record;
+use crate::archive;
 
 /// Maximum number of kills and unkills in the history of all channels.
 pub const KILLS_MAX: usize = 1_000;
@@ -20,12 +21,12 @@ pub const PREFIX: &str = "kills/";
 pub fn entry(record: &Record) -> (String, Bytes) {
     let Record { kill, signed } = record;
     let name = format!("{:020}-{:010}-{}", kill.time_ms, kill.counter, Digest::of(&signed.body));
-    (name, super::encode(signed))
+    (name, archive::encode(signed))
 }
 
 /// Decodes an entry without verifying its signature. Returns `None` if it is damaged, or has another name.
 pub fn decode(name: &str, value: &[u8]) -> Option<Record> {
-    let record = Record::new(super::decode(value, NOTICE_BYTES_MAX).ok()?).ok()?;
+    let record = Record::new(archive::decode(value, NOTICE_BYTES_MAX).ok()?).ok()?;
     (entry(&record).0 == name).then_some(record)
 }
 
