@@ -17,6 +17,7 @@ use cairn_types::traffic::{Counts, add, total};
 
 use super::missing_flags::{Missing, Removed};
 use super::{Live, LiveTable};
+#[cfg(unix)]
 use crate::stage::Stager;
 
 /// Minimum number of evaluations for a p99.
@@ -253,6 +254,7 @@ impl GateMetrics {
     }
 }
 
+#[cfg(unix)]
 impl Live {
     /// Returns the first gate of a rollout that this version fails.
     pub fn failed_gate(&self, rollout: &Rollout, stager: &Arc<Stager>) -> Option<GateFailure> {
