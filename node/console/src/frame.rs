@@ -3,7 +3,7 @@
 use cairn_client::escape;
 use maud::{Markup, html};
 
-/// Where a page is, and what the console offers.
+/// A page's address and channel, and the console's available sections.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Frame<'a> {
     /// URL prefix: empty, or `/console`.
@@ -11,7 +11,7 @@ pub struct Frame<'a> {
     /// The page's path, without the prefix.
     pub path: &'a str,
     pub channel: &'a str,
-    /// The channels to offer. It may lack `channel`.
+    /// The selectable channels. It may lack `channel`.
     pub channels: &'a [String],
     /// Whether it is `cairn console`, and whether that has a rule directory.
     pub has_controls: bool,

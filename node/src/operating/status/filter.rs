@@ -42,7 +42,8 @@ pub(super) fn retain_channel(status: &mut Value, channel: &str, generation: u64)
         extract(status, list, |message| findings.iter().any(|one| one["message"] == *message));
     }
     let narrow = |node: &mut Value| {
-        let lists = node.as_object_mut().into_iter().flat_map(|all| all.values_mut());
+        let fields = node.as_object_mut().into_iter().flatten();
+        let lists = fields.filter(|(name, _)| *name != "findings").map(|(_, list)| list);
         lists
             .filter_map(Value::as_array_mut)
             .for_each(|list| list.retain(|entry| !is_other(entry)));
@@ -95,6 +96,7 @@ mod tests {
             });
             retain_channel(&mut status, "g/prod", 2);
             assert_eq!(status["problems"], problems);
+            assert_eq!(status["findings"][0]["message"], problems[0], "the cause must be shown");
         }
     }
 }
