@@ -1,6 +1,7 @@
 //! Looks at `status` and `doctor` as an on-call engineer would, and compares them with the record (C11).
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
@@ -8,6 +9,7 @@ use cairn_harness::{Output, exit};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+use crate::checks::Coverage;
 use crate::checks::findings::{self, HEALING, Kind, Problem, Shown};
 use crate::checks::success::SLACK;
 use crate::fleet::Fleet;
@@ -29,6 +31,7 @@ pub(crate) struct Monitor<'a> {
     fleet: &'a Fleet,
     /// Each with its subject, so that it is reported once.
     found: RefCell<Vec<(String, Finding)>>,
+    unjudged_games: RefCell<BTreeSet<String>>,
 }
 
 /// The output of one command at one host.
@@ -45,11 +48,12 @@ struct View {
 
 impl<'a> Monitor<'a> {
     pub(crate) fn new(fleet: &'a Fleet) -> Monitor<'a> {
-        Monitor { fleet, found: RefCell::default() }
+        Monitor { fleet, found: RefCell::default(), unjudged_games: RefCell::default() }
     }
 
-    pub(crate) fn into_findings(self) -> impl Iterator<Item = Finding> {
-        self.found.into_inner().into_iter().map(|(_, finding)| finding)
+    pub(crate) fn into_findings(self, coverage: &mut Coverage) -> Vec<Finding> {
+        coverage.unjudged_games.extend(self.unjudged_games.into_inner());
+        self.found.into_inner().into_iter().map(|(_, finding)| finding).collect()
     }
 
     /// Looks for missing and for false findings. Returns only an error.
@@ -130,6 +134,12 @@ impl<'a> Monitor<'a> {
                 .shown
                 .iter()
                 .any(|shown| problem.is_shown_by(shown, observer.number, &record, now));
+            let may_wait = |shown| problem.may_wait_for_seed(shown, &record, now);
+            if status.has_failed && !is_shown && status.shown.iter().any(may_wait) {
+                let reason = format!("{}, and only its seed is reported", problem.description);
+                self.unjudged_games.borrow_mut().insert(reason);
+                return Ok(());
+            }
             status.has_failed && (is_shown || is_down)
                 || is_shown && matches!(problem.kind, Kind::Postponed | Kind::Stopped)
         };

@@ -123,10 +123,8 @@ impl Outcome {
 
     /// Describes each violation within a known limit, and everything that was not judged.
     pub fn excuses(&self) -> impl Iterator<Item = String> {
-        let unjudged =
-            self.coverage.unjudged_rollouts.iter().chain(&self.coverage.unjudged_commands);
         let known = self.within_limits.iter().map(ToString::to_string);
-        known.chain(unjudged.map(|reason| format!("not judged: {reason}")))
+        known.chain(self.coverage.unjudged().map(|reason| format!("not judged: {reason}")))
     }
 
     /// Whether the findings are those that the scenario expects, which is usually none.

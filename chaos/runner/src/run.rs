@@ -185,7 +185,7 @@ async fn execute(
         findings.extend(success::check(&record, fleet.testbed.journal.now(), &mut coverage));
         findings.extend(canary::check(&record, &mut coverage));
     }
-    findings.extend(monitor.into_findings());
+    findings.extend(monitor.into_findings(&mut coverage));
     findings.extend(load.check_stored_cursors());
     findings.extend(check_invariants(&history));
     let delivered = |event: &Observation| matches!(event, Observation::Delivered { .. });

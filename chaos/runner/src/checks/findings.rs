@@ -90,10 +90,6 @@ impl Problem {
         let layout = record.layout;
         let is_apart = !paths.connect(observer, host);
         let is_silent = is_apart || faults().any(|fault| fault.disables(host));
-        // A new pod joins through the controller, and its game stays down until it has.
-        let lacks_seed = self.kind == Kind::GameDown
-            && layout.is_pod(host)
-            && faults().any(|fault| fault.disables(0));
         // Pods come and go, a share of crashes is the fleet's, and a host that is cut off sees the others as down.
         let is_named = layout.is_pod(host)
             || shown.code.as_deref() == Some("crash_rate")
@@ -104,7 +100,15 @@ impl Problem {
                     .any(|fault| record.touches(fault, observer) && record.touches(fault, host));
         is_named && (has_code(self.kind.finding_codes()) || is_silent && has_code(&["member_down"]))
             || (layout.is_controller(host) || is_apart) && has_code(&NO_CONTROLLER)
-            || lacks_seed && has_code(&["seed_unreachable"])
+    }
+
+    /// Whether it is a game in a pod that may be waiting for its seed, which a finding names instead of the game.
+    /// A new pod joins through the controller, and its game stays down until it has.
+    pub(crate) fn may_wait_for_seed(&self, shown: &Shown, record: &Record, now: Duration) -> bool {
+        self.kind == Kind::GameDown
+            && self.host.is_some_and(|host| record.layout.is_pod(host))
+            && record.faults_in(now, now).any(|fault| fault.disables(0))
+            && shown.code.as_deref() == Some("seed_unreachable")
     }
 }
 

@@ -15,7 +15,7 @@ use crate::violation::Finding;
 /// A command's violation, if any, or the reason why its correct result is unknown.
 type Judged = Result<Option<Finding>, &'static str>;
 
-/// The commands of a run, and a sentence for each one whose correct result is unknown.
+/// The commands of a run, and a sentence for each command or game whose correct result is unknown.
 #[derive(Debug, Default)]
 pub struct Coverage {
     pub rollouts: Vec<(Truth, Verdict)>,
@@ -23,4 +23,12 @@ pub struct Coverage {
     /// The commands other than staged rollouts.
     pub command_count: usize,
     pub unjudged_commands: Vec<String>,
+    /// The games that a fault may have kept from getting their rules.
+    pub unjudged_games: Vec<String>,
+}
+
+impl Coverage {
+    pub(crate) fn unjudged(&self) -> impl Iterator<Item = &String> {
+        self.unjudged_rollouts.iter().chain(&self.unjudged_commands).chain(&self.unjudged_games)
+    }
 }

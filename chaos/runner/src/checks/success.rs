@@ -85,12 +85,13 @@ pub(crate) fn check(record: &Record, now: Duration, coverage: &mut Coverage) -> 
             let mut needed = (0..record.layout.controllers()).chain([own]);
             lacks_seed || needed.any(|host| record.touches(fault, host))
         };
-        if until > run.started + RECOVERY + record.transfer_time
-            && !record.faults_in(until.saturating_sub(REJOIN), until).any(touches)
-        {
+        if until > run.started + RECOVERY + record.transfer_time {
             let message =
                 format!("{} had no rules from {:.1?} to {until:.1?}", run.place, run.started);
-            found.push(Finding::new("requests", message));
+            match record.faults_in(until.saturating_sub(REJOIN), until).any(touches) {
+                true => coverage.unjudged_games.push(format!("{message}, during a fault")),
+                false => found.push(Finding::new("requests", message)),
+            }
         }
     }
     found

@@ -121,14 +121,13 @@ impl Record {
     }
 }
 
-/// Returns the code of each violation or the name of its limit, and `?` for each command that was not judged.
+/// Returns the code of each violation or the name of its limit, and `?` for each command or game that was not judged.
 fn codes(check: impl FnOnce(&mut Coverage) -> Vec<Finding>) -> String {
     let mut coverage = Coverage::default();
     let found = check(&mut coverage);
     let names =
         found.iter().map(|finding| finding.limit.map_or(&*finding.code, |limit| limit.name));
-    let unjudged = coverage.unjudged_rollouts.iter().chain(&coverage.unjudged_commands);
-    Vec::from_iter(names.chain(unjudged.map(|_| "?"))).join(" ")
+    Vec::from_iter(names.chain(coverage.unjudged().map(|_| "?"))).join(" ")
 }
 
 #[test]
@@ -178,9 +177,9 @@ fn success_holds_for_every_game_that_was_not_rightly_listed() {
         ),
         (unserved(), "requests"),
         (unserved().partition([&[0, 2], &[1, 2]]), "requests"),
-        (unserved().in_pods().partition([&[0, 2], &[1, 2]]), ""),
+        (unserved().in_pods().partition([&[0, 2], &[1, 2]]), "?"),
         (unserved().in_pods().partition([&[0, 1], &[1, 2]]), "requests"),
-        (fleet().game(1, |run| run.uses.clear()).fault("isolate", 1, 0, 190), ""),
+        (fleet().game(1, |run| run.uses.clear()).fault("isolate", 1, 0, 190), "?"),
         (fleet().command(Intent::Switch { is_disabled: true }, 0, |_| {}), "C1.wrong_value"),
         (fleet().game(1, |run| run.ended = Some((s(5), Ending::Died))), "requests"),
     ] {
@@ -448,12 +447,27 @@ fn a_finding_needs_a_fitting_code_and_host() {
         (dead().in_pods(), "crash_loop", "pod-9", true),
         (dead().in_pods(), "not_durable", "pod-9", false),
         (dead().in_pods(), "seed_unreachable", "", false),
-        (dead().in_pods().fault("pause", 0, 11, 100), "seed_unreachable", "", true),
+        (dead().in_pods().fault("pause", 0, 11, 100), "seed_unreachable", "", false),
         (stopped(), "coordinator_unreachable", "", true),
         (stopped(), "game_hung", "host-1", false),
     ] {
         let shown = Shown { code: Some(code.to_owned()), words: [node.to_owned()].into() };
         let problem = &findings::due(&record, s(80))[0];
         assert_eq!(problem.is_shown_by(&shown, 0, &record, s(80)), expected, "{code} {node}");
+    }
+}
+
+#[test]
+fn an_unreachable_seed_excuses_only_a_pod_whose_controller_is_disabled() {
+    let dead = || fleet().uses(1, 10, BAD).crash(1, 10);
+    for (record, code, expected) in [
+        (dead().in_pods().fault("pause", 0, 11, 100), "seed_unreachable", true),
+        (dead().in_pods().fault("pause", 0, 11, 100), "not_durable", false),
+        (dead().in_pods(), "seed_unreachable", false),
+        (dead().fault("pause", 0, 11, 100), "seed_unreachable", false),
+    ] {
+        let shown = Shown { code: Some(code.to_owned()), words: [].into() };
+        let problem = &findings::due(&record, s(80))[0];
+        assert_eq!(problem.may_wait_for_seed(&shown, &record, s(80)), expected, "{record}");
     }
 }

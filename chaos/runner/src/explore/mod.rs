@@ -50,6 +50,7 @@ pub struct Summary {
     unjudged_rollout_count: usize,
     command_count: usize,
     unjudged_command_count: usize,
+    unjudged_game_count: usize,
     /// The seeds that could not run to completion.
     unfinished: Vec<u64>,
     is_interrupted: bool,
@@ -155,6 +156,7 @@ impl Summary {
         self.unjudged_rollout_count += coverage.unjudged_rollouts.len();
         self.command_count += coverage.command_count;
         self.unjudged_command_count += coverage.unjudged_commands.len();
+        self.unjudged_game_count += coverage.unjudged_games.len();
         for limit in outcome.within_limits.iter().filter_map(|finding| finding.limit) {
             self.limits.entry(limit).or_default().push(seed);
         }
@@ -191,8 +193,11 @@ impl fmt::Display for Summary {
         let rollout_count: usize = self.rollouts.values().flat_map(BTreeMap::values).sum();
         writeln!(
             f,
-            "\nnot judged: {} of {rollout_count} staged rollouts, {} of {} other commands",
-            self.unjudged_rollout_count, self.unjudged_command_count, self.command_count
+            "\nnot judged: {} of {rollout_count} staged rollouts, {} of {} other commands, {} games without rules",
+            self.unjudged_rollout_count,
+            self.unjudged_command_count,
+            self.command_count,
+            self.unjudged_game_count
         )?;
         for (limit, seeds) in &self.limits {
             writeln!(f, "{} within the {limit}: seeds {seeds:?}", seeds.len())?;
