@@ -10,10 +10,15 @@ const PAGE: &str = include_str!("../../../../docs/unattended.md");
 const TEST: &str = "test \"loot\" {\n on = open\n trigger = { level = 10 }\n fired = [loot]\n}\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs jq"]
+#[ignore = "needs jq and git"]
 async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(&[]).await?;
+    let git =
+        cluster.cli(0)?.program("git").args("-C next -c user.name=a -c user.email=a@example.com");
+    for command in ["init", "commit --allow-empty -m old", "commit --allow-empty -m new"] {
+        git.ok(command).await?;
+    }
     let script = PAGE.split("```").find_map(|block| block.strip_prefix("sh release.sh\n"));
     files::write(cluster.path("release.sh"), script.context("the page has no script")?);
     files::write(cluster.path("next/loot.test.hcl"), TEST);
@@ -43,6 +48,10 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     assert_contains(&morning.wait().await?.try_exits(exit::OK)?.stdout, &["2.0.0 is live"])?;
     job.ok("next 2.0.0 test").await?;
     job.exits(exit::CONFLICT, "next 2.0.0-rc.1 test").await?;
+    git.ok("checkout HEAD~").await?;
+    let outdated = job.exits(exit::CONFLICT, "next 2.1.0 test").await?;
+    assert_contains(&outdated, &["lacks the commit"])?;
+    git.ok("checkout -").await?;
 
     let mut harmful = job.spawn("next 3.0.0 test")?;
     game.await_version("3.0.0").await?;
