@@ -17,6 +17,9 @@ use serde::Serialize;
 use super::agent_page;
 
 const CONTROLLER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// After this time, a restart goes ahead, and fails with the lock's error.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct Node {
     agent: AgentHandle,
@@ -82,8 +85,8 @@ impl Node {
         loop {
             // Bind first, so that a bad address fails before anything is written.
             let bound = Listeners::bind(api.clone()).await?;
-            let config = AgentConfig { api: Some(bound.addr()), ..config.clone() };
-            let starting = match agent::open(config).await {
+            let with_api = AgentConfig { api: Some(bound.addr()), ..config.clone() };
+            let starting = match agent::open(with_api).await {
                 Ok(starting) => starting,
                 Err(error) => {
                     bound.discard();
@@ -100,6 +103,7 @@ impl Node {
                 failed => {
                     api.stop().await;
                     failed?;
+                    await_release(&config.state_dir).await;
                 }
             }
         }
@@ -159,6 +163,17 @@ impl Node {
     }
 }
 
+/// Waits until this process's stopped agent has unlocked its state directory, so that it can start again.
+/// Aborted tasks and running disk jobs keep the lock a little longer than the agent.
+pub(super) async fn await_release(state: &Path) {
+    let released = async {
+        while cairn_store::is_locked(state) {
+            tokio::time::sleep(RELEASE_POLL_INTERVAL).await;
+        }
+    };
+    let _ = tokio::time::timeout(RELEASE_TIMEOUT, released).await;
+}
+
 /// Writes a ready file atomically.
 pub fn write_ready<T: Serialize>(path: &Path, ready: &T) -> std::io::Result<()> {
     let mut text = serde_json::to_vec(ready)?;
@@ -173,3 +188,24 @@ pub fn write_ready<T: Serialize>(path: &Path, ready: &T) -> std::io::Result<()> 
 // Former names.
 #[doc(hidden)]
 pub use self::NodeInfo as Place;
+
+#[cfg(test)]
+mod tests {
+    use cairn_store::StateDir;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_restart_waits_for_the_last_holder_of_the_state_directory() {
+        let home = tempfile::tempdir().unwrap();
+        let state = home.path().join("state");
+        let held = StateDir::open(&state).unwrap();
+        let restart = async {
+            await_release(&state).await;
+            StateDir::open(&state)
+        };
+        // `join!` polls the restart first, while the lock is held.
+        let (opened, ()) = tokio::join!(restart, async { drop(held) });
+        opened.unwrap();
+    }
+}

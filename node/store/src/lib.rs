@@ -88,13 +88,14 @@ pub struct Store {
 }
 
 struct Inner {
-    dir: Arc<StateDir>,
     journal: Arc<Journal>,
     swap: Arc<SwapFile>,
     /// See [`Store::pin`].
     pinned: Mutex<BTreeSet<Digest>>,
     /// See [`Store::set_hung`].
     is_hung: AtomicBool,
+    /// Dropped last, so that the database is closed once the directory is unlocked.
+    dir: Arc<StateDir>,
 }
 
 impl Store {

@@ -96,7 +96,9 @@ async fn serve(
         controller_wait,
         hangup,
     };
-    while process.run(config.clone(), api.clone()).await? {}
+    while process.run(config.clone(), api.clone()).await? {
+        node::await_release(&config.state_dir).await;
+    }
     Ok(Exit::Ok)
 }
 
