@@ -74,12 +74,13 @@ impl<'a> Monitor<'a> {
                 continue;
             }
             let view = status(observer).await?;
+            let seen_at = journal.now();
             alarm_count = if view.has_failed && has_healed() { alarm_count + 1 } else { 0 };
             if alarm_count == ALARM_LOOKS && problems.is_empty() {
                 self.report_false_alarm(&view);
             }
             for problem in problems {
-                self.check(&problem, observer, &view).await?;
+                self.check(&problem, observer, &view, seen_at).await?;
             }
         }
         std::future::pending().await
@@ -117,13 +118,19 @@ impl<'a> Monitor<'a> {
         Ok(())
     }
 
-    async fn check(&self, problem: &Problem, observer: &Host, status: &View) -> Result<()> {
+    /// Judges `status` by the faults of its own time, `now`. Checking many problems with `doctor` can outlast a fault.
+    async fn check(
+        &self,
+        problem: &Problem,
+        observer: &Host,
+        status: &View,
+        now: Duration,
+    ) -> Result<()> {
         let Testbed { layout, journal, .. } = &*self.fleet.testbed;
         let host =
             problem.host.filter(|host| !layout.is_pod(*host)).map(|host| self.fleet.host(host));
         let is_reported = {
             let record = journal.lock();
-            let now = journal.now();
             // An agent that does not answer has failed the check for the whole fleet.
             let is_down = status.shown.is_empty()
                 && (layout.is_pod(observer.number)
