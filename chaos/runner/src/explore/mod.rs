@@ -193,7 +193,7 @@ impl fmt::Display for Summary {
         let rollout_count: usize = self.rollouts.values().flat_map(BTreeMap::values).sum();
         writeln!(
             f,
-            "\nnot judged: {} of {rollout_count} staged rollouts, {} of {} other commands, {} games without rules",
+            "\nnot judged: {} of {rollout_count} staged rollouts, {} of {} other commands, {} observations of games",
             self.unjudged_rollout_count,
             self.unjudged_command_count,
             self.command_count,

@@ -97,7 +97,10 @@ async fn serve(
         hangup,
     };
     while process.run(config.clone(), api.clone()).await? {
-        node::await_release(&config.state_dir).await;
+        tokio::select! {
+            () = node::await_release(&config.state_dir) => {}
+            () = process.stop.requested() => break,
+        }
     }
     Ok(Exit::Ok)
 }

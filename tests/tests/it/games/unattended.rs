@@ -16,9 +16,8 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     let cluster = cluster_with_baseline(&[]).await?;
     let git =
         cluster.cli(0)?.program("git").args("-C next -c user.name=a -c user.email=a@example.com");
-    for command in ["init", "commit --allow-empty -m old", "commit --allow-empty -m new"] {
-        git.ok(command).await?;
-    }
+    git.ok("init").await?;
+    git.ok("commit --allow-empty -m first").await?;
     let script = PAGE.split("```").find_map(|block| block.strip_prefix("sh release.sh\n"));
     files::write(cluster.path("release.sh"), script.context("the page has no script")?);
     files::write(cluster.path("next/loot.test.hcl"), TEST);
@@ -27,14 +26,18 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     let path = format!("{}:{}", cluster.path("bin").display(), std::env::var("PATH")?);
     let job = cluster.cli(0)?.program("bash").arg("release.sh").env("PATH", path);
     let job = job.env("STEPS", "100%").env("BAKE", "1s").env("EVALUATIONS", "10");
-    let edit =
-        |old, new| files::write(cluster.path("next/hunt.rules.hcl"), RULES.replace(old, new));
+    assert_contains(&job.exits(exit::USAGE, "next 2.0.0 test").await?, &["uncommitted"])?;
+    let edit = async |old, new| {
+        files::write(cluster.path("next/hunt.rules.hcl"), RULES.replace(old, new));
+        git.ok("add .").await?;
+        git.ok("commit -m edit").await
+    };
 
     for (old, new) in [(">= 10", ">= 11"), ("weight = 2 ", "weight = 200 ")] {
-        edit(old, new);
+        edit(old, new).await?;
         job.exits(exit::FINDINGS, "next 2.0.0 test").await?;
     }
-    edit("weight = 2 ", "weight = 3 ");
+    edit("weight = 2 ", "weight = 3 ").await?;
     let night = job.env("DEADLINE", "1s").exits(exit::ROLLED_BACK, "next 2.0.0 test").await?;
     ensure!(night.matches("error: 2.0.0 was rolled back").count() == 2, "{night}");
     cluster.await_live(PROD, "1.0.0").await?;
