@@ -40,7 +40,7 @@ async fn main() -> Result<()> {
     processes.push(nats.process.id().context("NATS ended")?);
     let rival = rival.as_deref().and_then(Path::file_name).map(|name| name.to_string_lossy());
     let baselines: Vec<&str> = rival.as_deref().into_iter().chain(["JetStream"]).collect();
-    for (count, budget) in [(64, " | 200 % of JetStream"), (1, "")] {
+    for (count, budget) in [(64, " | 200 % of JetStream"), (1, " | 380 % of JetStream")] {
         let event = format!(r#"{{"topic":"loot","payload":{PAYLOAD}}}"#);
         let (path, body) = match count {
             1 => ("/v1/events", event),

@@ -29,10 +29,10 @@ const SMALL_LOG: [&str; 3] = ["--ephemeral", "CAIRN_EVENT_LOG=1MiB", "CAIRN_KEEP
 
 /// The label and the budget of each result of [`measure`].
 const ROWS: [(&str, &str, &str); 5] = [
-    ("restart of a controller", "s", " | 30 % of the earlier release"),
+    ("restart of a controller", "s", " | 3.9 s"),
     ("restart of a controller, peak memory", "MiB", ""),
-    ("new sidecar with a log of 1 MiB, download", "MB", " | 15 % of the earlier release"),
-    ("new sidecar with a log of 1 MiB, CPU", "s", " | 15 % of the earlier release"),
+    ("new sidecar with a log of 1 MiB, download", "MB", " | 40 MB"),
+    ("new sidecar with a log of 1 MiB, CPU", "s", " | 2.2 s"),
     ("new sidecar with a log of 1 MiB, first event", "s", ""),
 ];
 

@@ -17,10 +17,10 @@ const TABLE_ROWS: usize = 100_000;
 const RUNS: usize = 15;
 /// The label, unit and budget of each result of `pins.c`.
 const ROWS: [(&str, &str, &str); 4] = [
-    ("a pin after the first, and its first evaluation", "µs", " | 10 % of the earlier release"),
+    ("a pin after the first, and its first evaluation", "µs", " | 360 µs"),
     ("a pin after the first, memory", "KiB", ""),
-    ("an evaluation by name in C", "ns", " | 100 % of the earlier release"),
-    ("an evaluation by name in C, on a pin", "ns", " | 100 % of the earlier release"),
+    ("an evaluation by name in C", "ns", " | 550 ns"),
+    ("an evaluation by name in C, on a pin", "ns", " | 550 ns"),
 ];
 const HEAD: &str = r#"ruleset "large" {
   dialect = 1

@@ -17,22 +17,24 @@ const SPREAD: &str = "spread";
 const SCALE: &str = "scale";
 /// The benchmark in three emulated regions, which also needs root.
 const EDGE: &str = "edge";
+/// The benchmark of 30 minutes.
+const SOAK: &str = "soak";
 
-/// Bench target and package.
-const BENCHES: [(&str, &str); 13] = [
-    ("trie", "cairn-merkle"),
-    ("eval", "cairn-sdk"),
-    ("follow", "cairn-sdk"),
-    ("lookup", "cairn-sdk"),
-    ("pins", "cairn-tests"),
-    ("go", "cairn-tests"),
-    ("review", "cairn-tests"),
-    ("api", "cairn-tests"),
-    ("events", "cairn-tests"),
-    ("fleet", "cairn-tests"),
-    ("catching_up", "cairn-tests"),
-    ("history", "cairn-tests"),
-    ("large", "cairn-tests"),
+/// The bench targets that run by default.
+const BENCHES: [&str; 13] = [
+    "trie",
+    "eval",
+    "follow",
+    "lookup",
+    "pins",
+    "go",
+    "review",
+    "api",
+    "events",
+    "fleet",
+    "catching_up",
+    "history",
+    "large",
 ];
 
 /// Name and xtask command of the runs that take minutes or more, and so run only by name.
@@ -51,26 +53,26 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
         Some((first, sections)) if first == BASELINES => return baselines(sections),
         Some((first, parts)) if first == SPREAD => return spread(parts),
         Some((first, arguments)) if first == SCALE => return scale(arguments),
-        Some((first, [])) if first == EDGE => {
-            return record(EDGE, &mut bench_command(EDGE, "cairn-tests")?);
+        Some((first, [])) if first == EDGE || first == SOAK => {
+            return record(first, &mut bench_command(first)?);
         }
         // Not recorded, because it would replace the benchmark's other rows.
         Some((first, part)) if first == "api" && part == ["reads"] => {
-            return run(first, bench_command(first, "cairn-tests")?.arg("--").args(part));
+            return run(first, bench_command(first)?.args(part));
         }
         _ => {}
     }
-    let known: Vec<_> = BENCHES.iter().chain(&LONG_RUNS).map(|(name, _)| *name).collect();
+    let known: Vec<_> = BENCHES.into_iter().chain(LONG_RUNS.map(|(name, _)| name)).collect();
     if let Some(unknown) = names.iter().find(|name| !known.contains(&name.as_str())) {
         let known = known.join(", ");
         return Err(format!(
-            "unknown benchmark `{unknown}`; choose from {known}, {SPREAD}, {SCALE}, {EDGE}, {BASELINES}"
+            "unknown benchmark `{unknown}`; choose from {known}, {SPREAD}, {SCALE}, {EDGE}, {SOAK}, {BASELINES}"
         ));
     }
     let is_named = |name: &str| names.iter().any(|arg| arg == name);
-    for (name, package) in BENCHES {
+    for name in BENCHES {
         if names.is_empty() || is_named(name) {
-            record(name, &mut bench_command(name, package)?)?;
+            record(name, &mut bench_command(name)?)?;
         }
     }
     for (name, command) in LONG_RUNS {
@@ -81,16 +83,19 @@ pub(crate) fn bench(names: &[String]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the command for one of [`BENCHES`], after fetching the programs that it needs.
-fn bench_command(name: &str, package: &str) -> Result<Command, String> {
+/// Returns the command for a bench target, after fetching the programs that it needs.
+fn bench_command(name: &str) -> Result<Command, String> {
     let mut bench = cargo();
-    bench.args(["bench", "--locked", "-p", package, "--bench", name]);
+    // With `-p`, each package would resolve other features, and so measure a build of its own.
+    bench.args(["bench", "--locked", "--workspace", "--bench", name, "--"]);
     if name == "events" {
         bench.env("CAIRN_NATS", tools::nats()?);
     } else if name == "go" {
         bench.env("CAIRN_GO", tools::go()?);
-    } else if name == "api" {
+    } else if name == "api" || name == SOAK {
         bench.env("CAIRN_NGINX", tools::nginx()?).env("CAIRN_WRK", tools::wrk()?);
+    } else if [SPREAD, SCALE, "fleet"].contains(&name) {
+        bench.env("CAIRN_ETCD", tools::etcd()?);
     }
     Ok(bench)
 }
@@ -100,7 +105,7 @@ fn long_run(line: &str) -> Command {
     let mut command = cargo();
     match line.strip_prefix("sim ") {
         Some(arguments) => command
-            .args(["run", "--quiet", "--locked", "--profile=dist", "-p", "cairn-chaos", "--"])
+            .args(["run", "--quiet", "--locked", "--release", "-p", "cairn-chaos", "--"])
             .args(arguments.split(' ')),
         None => command.arg("xtask").args(line.split(' ')),
     };
@@ -120,9 +125,8 @@ fn target() -> PathBuf {
 /// Without `parts`, runs the full comparison and records it. Selected parts run without serf and chitchat,
 /// and are not recorded.
 fn spread(parts: &[String]) -> Result<(), String> {
-    let mut bench = cargo();
-    bench.args(["bench", "--locked", "-p", "cairn-tests", "--bench", SPREAD, "--"]).args(parts);
-    bench.env("CAIRN_ETCD", tools::etcd()?);
+    let mut bench = bench_command(SPREAD)?;
+    bench.args(parts);
     if parts.is_empty() {
         let manifest = root().join("tests/rivals/chitchat/Cargo.toml");
         let dir = target().join(BASELINES);
@@ -138,9 +142,8 @@ fn spread(parts: &[String]) -> Result<(), String> {
 
 /// Records the results only of a full run, without `arguments`.
 fn scale(arguments: &[String]) -> Result<(), String> {
-    let mut bench = cargo();
-    bench.args(["bench", "--locked", "-p", "cairn-tests", "--bench", SCALE, "--"]).args(arguments);
-    bench.env("CAIRN_ETCD", tools::etcd()?).env("CAIRN_SERF", tools::serf()?);
+    let mut bench = bench_command(SCALE)?;
+    bench.args(arguments).env("CAIRN_SERF", tools::serf()?);
     if arguments.is_empty() { record(SCALE, &mut bench) } else { run(SCALE, &mut bench) }
 }
 

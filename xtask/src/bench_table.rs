@@ -3,6 +3,7 @@
 //! A benchmark prints each headline result as `figure: NAME | VALUE`, then `| PROGRAM = RESULT` for each compared
 //! program, and optionally `| BUDGET`. A ratio in `RESULT` is that program's value divided by Cairn's.
 //! These lines replace the rows that have the benchmark's name in the last column, and each program gets a column.
+//! A budget that is marked as missed keeps its mark, until someone who has read the new result removes it.
 
 use std::fs;
 use std::num::NonZeroUsize;
@@ -11,7 +12,8 @@ use crate::step::root;
 
 const PAGE: &str = "docs/benchmarks.md";
 const PREFIX: &str = "figure: ";
-const MACHINE: &str = "Machine of the last run: ";
+const MACHINE: &str = "**Machine:** ";
+const MISSED: &str = ", **missed**";
 
 /// Writes the results in a benchmark's output to the page.
 pub(crate) fn write(bench: &str, output: &str) -> Result<(), String> {
@@ -34,6 +36,15 @@ fn replace(page: &str, bench: &str, output: &str, machine: &str) -> Result<Strin
         return Err(format!("{bench} printed no line that begins with `{PREFIX}`"));
     }
     let lines = Vec::from_iter(page.lines());
+    for line in &lines {
+        let [name, .., budget, _] = cells(line)[..] else { continue };
+        let is_same = |row: &&mut Row<'_>| {
+            row.name == name && budget.strip_suffix(MISSED) == Some(row.budget)
+        };
+        if let Some(row) = results.iter_mut().find(is_same) {
+            row.budget = budget;
+        }
+    }
     let mut blocks =
         lines.chunk_by(|above, below| above.starts_with('|') && below.starts_with('|')).peekable();
     let mut new = String::new();
@@ -146,7 +157,7 @@ mod tests {
     use super::{MACHINE, replace};
 
     const BEFORE: &str = "\
-Machine of the last run: old.
+**Machine:** old.
 | measurement | Cairn | budget | benchmark |
 |---|---|---|---|
 | a | 1 | | `sim` |
@@ -159,7 +170,7 @@ Machine of the last run: old.
     fn bench_replaces_its_rows_and_machine_line() {
         let output = "| other | table |\nfigure: a | 5\nprogress\nfigure: e | 6 | 7\n";
         let after = "\
-Machine of the last run: new.
+**Machine:** new.
 | measurement | Cairn | budget | benchmark |
 |---|---|---|---|
 | a | 5 | | `sim` |
@@ -167,6 +178,13 @@ Machine of the last run: new.
 | d | 4 | | `rivals sim` |
 ";
         assert_eq!(replace(BEFORE, "sim", output, "new").unwrap(), after);
+    }
+
+    #[test]
+    fn a_missed_budget_stays_marked_until_it_changes() {
+        let page = format!("{BEFORE}| e | 5 | 4, **missed** | `api` |\n");
+        assert_eq!(replace(&page, "api", "figure: e | 5 | 4", "old").unwrap(), page);
+        assert!(!replace(&page, "api", "figure: e | 5 | 6", "old").unwrap().contains("missed"));
     }
 
     #[test]
@@ -180,7 +198,7 @@ Machine of the last run: new.
         let page = replace(BEFORE, "sim", "figure: a | 1 | 0.6.0 = 2×", "old").unwrap();
         let page = replace(&page, "rivals sim", "figure: d | 4 | serf = 3×", "old").unwrap();
         let after = "\
-Machine of the last run: old.
+**Machine:** old.
 | measurement | Cairn | 0.7.0 | serf | budget | benchmark |
 |---|---|---|---|---|---|
 | a | 1 | 5× | | 7 | `sim` |

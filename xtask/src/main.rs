@@ -69,9 +69,11 @@ Usage: cargo xtask <command>
                   --cairn FILE tests that binary instead; needs root; see docs/chaos.md
   agree [args]    differential test of the back ends on random rule sets: --programs N,
                   --inputs N, --seed N repeats one, --help lists more
-  bench [name]    run benches and write their rows of docs/benchmarks.md: trie, eval, follow, api, fleet,
-                  lookup, events, catching_up, large (default: these), and the long ones: seeds,
-                  regions, month, elastic, rollout, agree
+  bench [name]    run benches and write their rows of docs/benchmarks.md: trie, eval, follow, lookup,
+                  pins, go, review, api, events, fleet, catching_up, history, large (default: these),
+                  and the long ones: seeds, regions, month, elastic, rollout, agree
+  bench soak      read parameters at the highest rate for 30 minutes, with a release each minute
+  bench edge      measure commands and downloads in three emulated regions; needs root
   bench spread [part]
                   compare fifty processes each of this version, the one in CAIRN_RIVAL, serf and
                   chitchat: idle, event, weight; needs root; a single part writes no rows

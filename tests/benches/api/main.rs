@@ -7,6 +7,8 @@
 //! take twice as long from one second to the next, so the fastest round is reported with the median.
 #![allow(clippy::disallowed_methods, reason = "a bench starts real processes")]
 
+#[path = "../common/mod.rs"]
+mod common;
 mod reads;
 
 use std::io::{Read as _, Write as _};
@@ -66,8 +68,7 @@ const INTERFACES: [&str; 3] = ["socket, batches of 64", "HTTP, batches of 64", "
 const NO_CONNECTION: &str = "an agent without a connection";
 
 fn main() -> Result<()> {
-    let ours = std::env::var_os("CAIRN_UNDER_TEST");
-    let ours = PathBuf::from(ours.unwrap_or_else(|| env!("CARGO_BIN_EXE_cairn-under-test").into()));
+    let ours = common::under_test();
     let baseline = std::env::var_os("CAIRN_RIVAL").map(PathBuf::from);
     let agents = [Some(ours), baseline].into_iter().flatten().map(|binary| Agent::start(&binary));
     let mut agents = agents.collect::<Result<Vec<_>>>()?;
@@ -138,7 +139,7 @@ impl Agent {
             Ok(stream)
         };
         let frames = SocketClient::open(dial()?)?;
-        let name = binary.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let name = common::name_of(binary);
         let http = (0..CONNECTIONS).map(|_| dial()).collect::<Result<_>>()?;
         Ok(Agent {
             name,

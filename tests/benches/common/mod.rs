@@ -6,6 +6,7 @@ pub(crate) mod messages;
 pub(crate) mod programs;
 pub(crate) mod serf;
 pub(crate) mod table;
+pub(crate) mod wrk;
 
 use std::path::{Path, PathBuf};
 

@@ -36,7 +36,7 @@ const DOC_ROWS: [(&str, &str); 17] = [
     ("release, traffic per node", ""),
     ("rollback, live everywhere", ""),
     ("rollback, command", ""),
-    ("staged rollout, command", ""),
+    ("staged rollout, command", "25 s"),
     ("staged rollout, traffic per node", ""),
     ("events, time", ""),
     ("rest, CPU per node", ""),
