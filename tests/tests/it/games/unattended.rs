@@ -14,13 +14,14 @@ const TEST: &str = "test \"loot\" {\n on = open\n trigger = { level = 10 }\n fir
 async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(&[]).await?;
+    files::write(cluster.path("next/hunt.rules.hcl"), RULES);
+    files::write(cluster.path("next/loot.test.hcl"), TEST);
     let git =
         cluster.cli(0)?.program("git").args("-C next -c user.name=a -c user.email=a@example.com");
     git.ok("init").await?;
     git.ok("commit --allow-empty -m first").await?;
     let script = PAGE.split("```").find_map(|block| block.strip_prefix("sh release.sh\n"));
     files::write(cluster.path("release.sh"), script.context("the page has no script")?);
-    files::write(cluster.path("next/loot.test.hcl"), TEST);
     std::fs::create_dir(cluster.path("bin"))?;
     std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_cairn-under-test"), cluster.path("bin/cairn"))?;
     let path = format!("{}:{}", cluster.path("bin").display(), std::env::var("PATH")?);
