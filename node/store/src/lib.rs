@@ -94,7 +94,7 @@ struct Inner {
     pinned: Mutex<BTreeSet<Digest>>,
     /// See [`Store::set_hung`].
     is_hung: AtomicBool,
-    /// Dropped last, so that the database is closed once the directory is unlocked.
+    /// Dropped last, so that the database is closed before the directory is unlocked.
     dir: Arc<StateDir>,
 }
 

@@ -41,6 +41,7 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     edit("weight = 2 ", "weight = 3 ").await?;
     let night = job.env("DEADLINE", "1s").exits(exit::ROLLED_BACK, "next 2.0.0 test").await?;
     ensure!(night.matches("error: 2.0.0 was rolled back").count() == 2, "{night}");
+    assert_contains(&night, &["no commit is known for the live version 1.0.0"])?;
     cluster.await_live(PROD, "1.0.0").await?;
 
     let mut game = Game::connect(&cluster, 0)?;
