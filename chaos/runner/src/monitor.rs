@@ -205,15 +205,18 @@ impl<'a> Monitor<'a> {
         }
         // The problem may have ended while the command ran, which the games record a little later.
         sleep(SLACK).await;
-        if self.due().contains(problem) {
-            let shown = if view.text.is_empty() { "nothing" } else { &view.text };
-            let message = format!("{}, but {} shows {shown}", problem.description, view.title);
-            self.report(
-                subject,
-                Finding { limit: problem.limit, ..Finding::new(code, message) },
-                view,
-            );
+        if !self.due().contains(problem) {
+            return;
         }
+        // The first agent to rejoin ends the controller's `no_hosts`, but its minute starts with the last one.
+        if self.fleet.testbed.is_rejoining.get() {
+            let reason = format!("{}, while the agents rejoin the controller", problem.description);
+            self.unjudged_games.borrow_mut().insert(reason);
+            return;
+        }
+        let shown = if view.text.is_empty() { "nothing" } else { &view.text };
+        let message = format!("{}, but {} shows {shown}", problem.description, view.title);
+        self.report(subject, Finding { limit: problem.limit, ..Finding::new(code, message) }, view);
     }
 
     fn report_false_alarm(&self, view: &View) {

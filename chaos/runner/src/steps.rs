@@ -214,7 +214,9 @@ impl<'a> Steps<'a> {
         } else if matches!(step.action, Action::Move) {
             testbed.seed_port.set(testbed.seed_port.get() + 100);
             let agents = self.fleet.hosts().iter().skip(1);
+            testbed.is_rejoining.set(true);
             try_join_all(agents.map(|host| host.restart_agent(None))).await?;
+            testbed.is_rejoining.set(false);
         } else if !matches!(step.action, Action::Cut { .. }) {
             for host in self.hosts(number) {
                 end_at(self.fleet.host(host), &step.action).await?;

@@ -29,6 +29,8 @@ pub(crate) struct Testbed {
     pub(crate) etcd_endpoint: String,
     /// The gossip port in the agents' seeds.
     pub(crate) seed_port: Cell<u16>,
+    /// Whether the agents are restarting with the address of a controller that has moved.
+    pub(crate) is_rejoining: Cell<bool>,
     pub(crate) has_single_seed: bool,
     pub(crate) network: Network,
     pub(crate) directory: TempDir,
