@@ -3,22 +3,24 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cairn_gossip::Gates;
 use cairn_gossip::rollout::FULL_SHARE;
-use cairn_gossip::{Gates, Rollout};
 use cairn_merkle::Digest;
 use cairn_sdk::report::Read;
 use cairn_types::duration;
 use cairn_types::error_rate::{ErrorCounts, ErrorRates};
-use cairn_types::text::with_sources;
 use cairn_types::traffic::{Counts, add, total};
-
-use super::missing_flags::{Missing, Removed};
-use super::{Live, LiveTable};
 #[cfg(unix)]
-use crate::stage::Stager;
+use {
+    super::Live, crate::stage::Stager, cairn_gossip::Rollout, cairn_types::text::with_sources,
+    std::sync::Arc,
+};
+
+use super::LiveTable;
+use super::missing_flags::{Missing, Removed};
 
 /// Minimum number of evaluations for a p99.
 const SAMPLES_MIN: u64 = 100;
