@@ -50,7 +50,7 @@ impl Ledger {
     /// Returns the current spec as a return, if Helm is known to have restored it after an attempt at a release, and
     /// applying it would be a release. Helm restores its last successful revision, which may be any earlier one.
     pub(super) fn rollback_of_attempt(&self, current: &Channel) -> Option<Return<'_>> {
-        self.rollback_at(0, current).filter(|back| !self.is_rendered_anew(back.named))
+        self.rollback_at(0, current).filter(|back| self.is_rendered_anew(back.named) == Some(false))
     }
 
     /// Returns whether the current spec edits a rollback that released nothing, and whose version was live until it
@@ -85,10 +85,11 @@ impl Ledger {
     fn is_outdated(&self, remaining: &str, current: &Channel, history: &[Step]) -> bool {
         let Some(now) = self.specs.first() else { return false };
         let Some(requested) = now.requested() else { return false };
+        let steps = if history.is_empty() { &current.chain } else { history };
         let never_went_live = |one: &Entry| {
             now.version.is_some()
                 && one.version.is_some()
-                && (!one.went_live || one.channel != now.channel)
+                && (!has_been_live(one, steps) || one.channel != now.channel)
         };
         let span = self.specs.iter().take_while(|one| one.repeats(now) || never_went_live(one));
         let repeats = Vec::from_iter(span.filter(|one| one.repeats(now)));
@@ -96,7 +97,6 @@ impl Ledger {
         if repeats.len() < 2 || is_desired || remaining == requested {
             return false;
         }
-        let steps = if history.is_empty() { &current.chain } else { history };
         // A person's release of the requested version is an approval.
         let changes_since = |specs: &[&Entry]| {
             let seen_at = specs.iter().filter_map(|one| one.seen_at).min();
@@ -157,6 +157,14 @@ impl Ledger {
 fn is_settled(current: &Channel, version: &str) -> bool {
     let is_canary = current.rollout.is_some() && current.version.as_deref() == Some(version);
     is_on_line(current, version) && !is_canary
+}
+
+/// Returns whether the spec's version has been live since a bridge saw it. Once a spec has written a directive,
+/// [`Entry::went_live`] has only that outcome, and misses a person who repeats a failed rollout.
+fn has_been_live(spec: &Entry, steps: &[Step]) -> bool {
+    let is_later = |step: &&Step| spec.seen_at.is_some_and(|seen_at| seen_at < step.generation);
+    let is_live = |step: &Step| spec.version.as_ref() == Some(&step.version) && step.step.is_none();
+    spec.went_live || steps.iter().filter(is_later).any(is_live)
 }
 
 /// Returns whether a person has last released `version`, or the history does not show who has.

@@ -145,7 +145,8 @@ impl Ledger {
         let is_same = last.is_some_and(|one| one.version.as_deref() == version);
         // The first sync of Argo CD is an upgrade or an edit. If it names an earlier version, it may be outdated.
         let is_earlier = !is_same && self.specs.iter().any(|one| one.named() == version);
-        let is_rollback = is_rollback && (is_earlier || !self.is_rendered_anew(&request.version));
+        let is_sync = !is_earlier && self.is_rendered_anew(&request.version) == Some(true);
+        let is_rollback = is_rollback && !is_sync;
         if is_new || has_helm_run {
             self.idle_helm_rollback = is_rollback && is_same;
         }
@@ -176,14 +177,17 @@ impl Ledger {
     }
 
     /// Returns whether the annotation says 1, although this object's revision 1 did not name `version`. Argo CD
-    /// renders that number every time.
-    pub(super) fn is_rendered_anew(&self, version: &str) -> bool {
-        let is_different = match self.specs.last() {
-            Some(first) if first.generation == 1 => first.named() != Some(version),
+    /// renders that number every time. It is `None` if no bridge saw the object's first spec.
+    pub(super) fn is_rendered_anew(&self, version: &str) -> Option<bool> {
+        if self.helm_revision != Some(1) {
+            return Some(false);
+        }
+        match self.specs.last() {
+            _ if self.first_helm_revision.is_some() => Some(true),
+            Some(first) if first.generation == 1 => Some(first.named() != Some(version)),
             // Helm has dropped that revision too.
-            _ => self.specs.len() == SPECS_MAX,
-        };
-        self.helm_revision == Some(1) && (is_different || self.first_helm_revision.is_some())
+            _ => (self.specs.len() == SPECS_MAX).then_some(true),
+        }
     }
 
     /// Records what the specs of `object` have changed. `history` is newest first, and may be incomplete.

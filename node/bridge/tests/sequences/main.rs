@@ -52,6 +52,8 @@ enum Step {
     Adopt,
     /// `cairn rollback`.
     Rollback,
+    /// A person releases the chart's version. Only single tests take this step.
+    ReleaseByHand,
 }
 
 use Fate::*;
@@ -166,7 +168,7 @@ fn the_rules_of_0_8_fail_in_these_incidents_and_no_later_step_repeats_that() {
         (&[StagedHotfix, Adopt], Property::KeepsSteps, 1),
     ];
     for (steps, property, live) in incidents {
-        let world = steps.iter().fold(World::new(), |world, step| world.after(*step).unwrap());
+        let world = World::after_all(steps);
         assert_eq!((world.violated_by_0_8, world.live()), (Some(property), live), "{steps:?}");
         explore(&world, 2, &mut BTreeSet::new());
     }
@@ -180,6 +182,28 @@ fn an_edit_does_not_bring_back_the_removed_version_that_helm_has_restored() {
 }
 
 #[test]
+fn a_version_that_a_person_has_made_live_for_its_spec_counts_as_live() {
+    for (steps, live) in [
+        (&[Upgrade(Unfinished), Rollback, ReleaseByHand, HelmRollback][..], 1),
+        (&[Upgrade(Unfinished), Rollback, ReleaseByHand, GitRevert], 1),
+        (&[Hotfix, Guarded(Unfinished), Rollback, Hotfix, Rerun], 5),
+    ] {
+        assert_eq!(World::after_all(steps).live(), live, "{steps:?}");
+    }
+}
+
+#[test]
+fn without_proof_of_a_helm_rollback_the_rules_of_0_8_apply() {
+    for steps in [
+        [Restart, Recreate, Upgrade(Unfinished), MoveToArgo, Edit],
+        [Upgrade(Unfinished), Upgrade(Good), Restart, HelmRollback, GitRevert],
+        [Upgrade(Unfinished), Edit, HelmRollback, Recreate, HelmRollback],
+    ] {
+        assert!(World::after_all(&steps).is_rolling_out(), "{steps:?}");
+    }
+}
+
+#[test]
 fn the_first_sync_of_argo_cd_is_an_upgrade_or_an_edit_unless_it_names_the_preceding_version() {
     for (steps, live) in [
         (&[Upgrade(Good), MoveToArgo, Upgrade(Good)][..], 4),
@@ -187,7 +211,7 @@ fn the_first_sync_of_argo_cd_is_an_upgrade_or_an_edit_unless_it_names_the_preced
         (&[Upgrade(Refused), MoveToArgo, Edit], 2),
         (&[Upgrade(FailsCanary), Upgrade(Good), HelmRollback, MoveToArgo, Rerun], 1),
     ] {
-        let world = steps.iter().fold(World::new(), |world, step| world.after(*step).unwrap());
+        let world = World::after_all(steps);
         assert_eq!(world.live(), live, "{steps:?}");
     }
 }

@@ -72,6 +72,8 @@ pub(crate) struct Witness {
     /// The origin of the current spec, until the bridge sees it.
     unseen: Option<Origin>,
     revision: u32,
+    /// The highest revision that the bridge has seen on the current object.
+    revision_max: u32,
     /// Each change by a person, and its version if it is a hotfix.
     manual: Vec<Option<u8>>,
     expected: Expected,
@@ -105,8 +107,13 @@ impl Witness {
     pub(crate) fn on_reconcile(&mut self, object: Object, system: &System) {
         let has_helm_run =
             std::mem::replace(&mut self.revision, object.revision) != object.revision;
-        let Some(origin) = self.unseen.take() else { return };
         self.seen.retain(|one| one.object.uid == object.uid);
+        // With a higher number, the object is the same as after an upgrade.
+        let has_returned = !self.seen.is_empty() && object.revision <= self.revision_max;
+        if !has_returned {
+            self.revision_max = object.revision;
+        }
+        let Some(origin) = self.unseen.take() else { return };
         let requested = object.overriding.unwrap_or(object.version.0);
         let now = Seen {
             object,
@@ -116,7 +123,7 @@ impl Witness {
             was_on_line: system.is_on_line(requested),
             went_live: false,
         };
-        let is_known = origin == Origin::HelmRollback && has_helm_run;
+        let is_known = origin == Origin::HelmRollback && has_helm_run && has_returned;
         let was_live = |one: &Seen| one.went_live && one.object.version == object.version;
         let edits_held_rollback = self.expected.releases_nothing.is_some_and(|one| one.is_some())
             && self.seen.last().is_some_and(|last| last.repeats(&now))
@@ -162,7 +169,7 @@ impl Witness {
             self.seen.iter().any(|one| one.went_live && one.object.version.0 == remaining);
         let is_hotfix = self.is_hotfix(remaining) && !is_adopted;
         if self.seen.is_empty() {
-            let is_same = system.is_frozen() && now.was_on_line;
+            let is_same = system.is_frozen() && now.was_on_line && now.object.overriding.is_none();
             let has_only_hotfixes = || system.after(requested).all(|one| self.is_hotfix(one));
             return (is_same && is_hotfix && has_only_hotfixes()).then_some(remaining);
         }

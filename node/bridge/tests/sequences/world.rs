@@ -62,6 +62,14 @@ impl World {
         world
     }
 
+    pub(crate) fn after_all(steps: &[Step]) -> World {
+        steps.iter().fold(World::new(), |world, step| world.after(*step).unwrap())
+    }
+
+    pub(crate) fn is_rolling_out(&self) -> bool {
+        !self.system.is_ready(self.system.desired())
+    }
+
     pub(crate) fn live(&self) -> u8 {
         self.system.outcome().live
     }
@@ -121,6 +129,11 @@ impl World {
                 self.system.previous()?;
                 next.each_system(System::roll_back);
                 next.witness.on_person(None);
+            }
+            Step::ReleaseByHand => {
+                next.each_system(|system| system.hotfix(version.0, false));
+                next.witness.on_person(Some(version.0));
+                next.reconcile();
             }
             Step::Freeze => {
                 next.model.iter_mut().for_each(Model::toggle_freeze);
