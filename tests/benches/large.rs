@@ -11,7 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use cairn_chaos::proxy::Proxy;
+use cairn_fixtures::proxy::Proxy;
 use cairn_harness::{Cli, http};
 use cairn_tests::agent::Agent;
 use cairn_tests::catalog::{BYTES_PER_ROW, Catalog};

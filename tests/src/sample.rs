@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use cairn_chaos::proxy::Proxy;
+use cairn_fixtures::proxy::Proxy;
 use cairn_harness::Cli;
 use etcd_client::DeleteOptions;
 use serde::de::DeserializeOwned;

@@ -5,10 +5,10 @@ import typescript from "typescript-eslint";
 export default [
   js.configs.recommended,
   ...typescript.configs.strict,
-  { ignores: ["node/console/**"], languageOptions: { globals: globals.nodeBuiltin } },
+  { ignores: ["node/clients/console/**"], languageOptions: { globals: globals.nodeBuiltin } },
   // The console's tests pass functions to the browser.
   {
-    files: ["node/console/**", "node/tests/it/servers/console/**"],
+    files: ["node/clients/console/**", "node/tests/it/servers/console/**"],
     languageOptions: { globals: globals.browser },
   },
 ];

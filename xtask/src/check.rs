@@ -94,10 +94,8 @@ mod tests {
     #[track_caller]
     fn check(files: &[&str], names: &[&str]) {
         let crates =
-            [("cairn", "node"), ("core", "node/core"), ("sdk", "sdk")].map(|(name, at)| Crate {
-                name: name.to_owned(),
-                directory: at.into(),
-                ..Crate::default()
+            [("cairn", "node"), ("core", "node/cores/core"), ("sdk", "sdk")].map(|(name, at)| {
+                Crate { name: name.to_owned(), directory: at.into(), ..Crate::default() }
             });
         let files = files.iter().map(PathBuf::from).collect();
         assert_eq!(Vec::from_iter(affected_crates(&crates, &files)), names);
@@ -105,8 +103,8 @@ mod tests {
 
     #[test]
     fn a_file_belongs_to_the_innermost_crate() {
-        check(&["node/core/src/lib.rs"], &["core"]);
-        check(&["node/core.rs", "sdk/Cargo.toml"], &["cairn", "sdk"]);
+        check(&["node/cores/core/src/lib.rs"], &["core"]);
+        check(&["node/cores/core.rs", "sdk/Cargo.toml"], &["cairn", "sdk"]);
         check(&["docs/games.md", "nodes/a.rs", "tests/fuzz/Cargo.toml"], &[]);
     }
 
@@ -115,8 +113,11 @@ mod tests {
         let crates = workspace::crates().unwrap();
         let tests = ignored::tests(&root()).unwrap();
         for (file, expected) in [
-            ("node/games/src/lib.rs", "sim fleet languages chaos rustdoc"),
-            ("node/control/src/rollout/gates.rs", "sim fleet kubernetes upgrade chaos rustdoc"),
+            ("node/cores/games/src/lib.rs", "sim fleet languages chaos rustdoc"),
+            (
+                "node/cores/control/src/rollout/gates.rs",
+                "sim fleet kubernetes upgrade chaos rustdoc",
+            ),
             ("tests/tests/it/files/nginx.rs", "fleet kubernetes rustdoc"),
             ("sdk/go/rules.go", "languages"),
             ("chaos/runner/src/run.rs", "chaos rustdoc"),

@@ -22,7 +22,7 @@ pub(crate) enum Part {
 /// The programs that put a test into [`Part::Languages`], as its `#[ignore]` names them.
 const LANGUAGES: [&str; 8] = ["c++", "chromium", "dotnet", "go", "jdk", "mono", "node", "python3"];
 /// The start of each path on which all of [`Part::SYSTEM`] depend.
-const SYSTEM_INPUTS: &str = "chaos/src/history chaos/src/invariant chaos/src/proxy node/src/serving/ \
+const SYSTEM_INPUTS: &str = "chaos/src/history chaos/src/invariant node/src/serving/ \
     tests/fixtures/ tests/harness/ tests/src/ xtask/src/fetch xtask/src/programs xtask/src/tools";
 
 impl Part {
@@ -76,25 +76,25 @@ impl Part {
                  ruleset/ sdk/c/ sdk/src/ sdk/tests/ tests/ xtask/src/package/"
             }
             Part::Languages => {
-                "docs/games docs/sdk docs/socket node/api/ node/console/ node/games/ node/runtime/ \
+                "docs/games docs/sdk docs/socket node/io/api/ node/clients/console/ node/cores/games/ node/io/runtime/ \
                  node/tests/it/editors node/tests/it/odds node/tests/it/servers/console ruleset/ \
                  sdk/ tests/agree/ tests/tests/it/content_api tests/tests/it/languages \
                  xtask/src/managed xtask/src/package/"
             }
             Part::Kubernetes => {
                 "docs/files-on-servers docs/gitops docs/kubernetes examples/kubernetes/ helm/ \
-                 node/bridge/ node/control/ node/kubernetes/ tests/kubernetes/ \
+                 node/cores/bridge/ node/cores/control/ node/clients/kubernetes/ tests/kubernetes/ \
                  tests/tests/it/helm xtask/src/kube"
             }
             Part::Upgrade => {
-                "gossip/src/ merkle/src/ node/agent/ node/api/ node/client/ node/control/ \
-                 node/coordinator/ node/core/ node/store/ node/trust/ node/types/ ruleset/bundle/ \
+                "gossip/src/ merkle/src/ node/io/agent/ node/io/api/ node/clients/client/ node/cores/control/ \
+                 node/io/coordinator/ node/cores/core/ node/io/store/ node/io/trust/ node/cores/types/ ruleset/bundle/ \
                  tests/tests/it/upgrade xtask/src/released"
             }
             Part::Chaos => {
-                "chaos/runner/ chaos/scenarios/ gossip/src/ node/agent/ node/control/ \
-                 node/coordinator/ node/core/ node/games/ node/runtime/ node/servers/ node/store/ \
-                 node/timers/"
+                "chaos/runner/ chaos/scenarios/ gossip/src/ node/io/agent/ node/cores/control/ \
+                 node/io/coordinator/ node/cores/core/ node/cores/games/ node/io/runtime/ node/io/servers/ node/io/store/ \
+                 node/cores/timers/"
             }
         };
         let mut prefixes = prefixes.split(' ').chain(SYSTEM_INPUTS.split(' '));

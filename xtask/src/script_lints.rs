@@ -13,7 +13,7 @@ use crate::{changes, tools};
 
 /// The files that are older than their linter. No file is ever added here.
 const EXEMPT: [&str; 17] = [
-    "node/console/src/live.js",
+    "node/clients/console/src/live.js",
     "node/tests/it/editors/client.mjs",
     "node/tests/it/editors/grammar.mjs",
     "node/tests/it/servers/console/drive.mjs",

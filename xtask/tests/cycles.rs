@@ -28,7 +28,7 @@ fn top_level_modules_have_no_cycles() {
 
 #[test]
 fn agent_components_have_no_import_cycle() {
-    let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/agent/src/agent");
+    let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../node/io/agent/src/agent");
     let graph = module_graph(&agent);
     assert!(graph["event_loop"].contains_key("control"), "{graph:?}");
     assert_eq!(cycles(&graph).collect::<Vec<_>>(), [""; 0]);

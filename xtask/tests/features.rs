@@ -1,4 +1,4 @@
-//! `cargo test --workspace` reuses the build of `cargo run`; see `node/features`.
+//! `cargo test --workspace` reuses the build of `cargo run`; see `node/build-aids/features`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
@@ -36,7 +36,7 @@ fn tests_and_binary_select_same_features() {
         .collect();
     assert!(
         differences.is_empty(),
-        "these would be compiled again; add their features to node/features/Cargo.toml:\n{}",
+        "these would be compiled again; add their features to node/build-aids/features/Cargo.toml:\n{}",
         differences.join("\n")
     );
 }
@@ -49,6 +49,10 @@ fn build_scripts_reuse_the_rule_compiler() {
     assert!(compiler.len() > 20, "{compiler:?}");
     for package in compiler.keys() {
         let lists = &workspace[package];
-        assert_eq!(lists.len(), 1, "align {package} in node/features/Cargo.toml: {lists:#?}");
+        assert_eq!(
+            lists.len(),
+            1,
+            "align {package} in node/build-aids/features/Cargo.toml: {lists:#?}"
+        );
     }
 }

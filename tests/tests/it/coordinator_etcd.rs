@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use cairn_chaos::proxy::Proxy;
 use cairn_coordinator::etcd::{Etcd, EtcdConfig};
 use cairn_coordinator::{
     Coordinator, CoordinatorError, Leadership, NodeRecord, Registered, WatchEvent,
 };
+use cairn_fixtures::proxy::Proxy;
 use cairn_gossip::NodeId;
 use cairn_harness::slot;
 use cairn_tests::conformance::{generation_of, record, suite, until, version, with_timeout};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use cairn_chaos::proxy::Proxy;
 use cairn_coordinator::etcd::{Etcd, EtcdConfig};
 use cairn_coordinator::{Coordinator, CoordinatorError, Leadership, NodeRecord, WatchEvent};
+use cairn_fixtures::proxy::Proxy;
 use cairn_gossip::NodeId;
 use cairn_harness::slot;
 use cairn_tests::conformance::{generation_of, record, until, version, with_timeout};

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use cairn_chaos::proxy::Proxy;
+use cairn_fixtures::proxy::Proxy;
 use cairn_harness::slot;
 use cairn_tests::agent::Agent;
 use cairn_tests::check::until;

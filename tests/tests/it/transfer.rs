@@ -1,7 +1,7 @@
 //! Large versions on real processes: compression, the cost of an edit, repair, and the archive in etcd.
 
 use anyhow::{Context, Result, ensure};
-use cairn_chaos::proxy::Proxy;
+use cairn_fixtures::proxy::Proxy;
 use cairn_harness::{http, slot};
 use cairn_ruleset::upload::Upload;
 use cairn_tests::catalog::Catalog;

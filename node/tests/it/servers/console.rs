@@ -117,7 +117,7 @@ fn release_rollback_and_kill_work_by_keyboard_alone() {
 #[ignore = "needs node and tsc"]
 fn scripts_pass_type_checking() {
     let home = tempfile::tempdir().unwrap();
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("console/src/live.js");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/console/src/live.js");
     let compiler = tools("node-package/node_modules");
     for file in
         [page.with_file_name("editor/editor.js"), page].into_iter().chain(scripts(home.path()))

@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn corpus_inputs_pass_the_fuzz_target() {
-        let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fuzz/corpus/join");
+        let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fuzz/corpus/join");
         for entry in std::fs::read_dir(corpus).unwrap() {
             fuzz(&std::fs::read(entry.unwrap().path()).unwrap());
         }

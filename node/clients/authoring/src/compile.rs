@@ -121,7 +121,7 @@ mod tests {
     /// The expected digest is from `cairn build` 0.1.0. The golden sources must never change.
     #[test]
     fn unchanged_source_keeps_its_digest() {
-        let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/golden/digest");
+        let rules = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/digest");
         let manifest = check(&rules).unwrap().bundle("1.4.2", "abc123").unwrap().1.manifest;
         let expected = "f3ec8a86d7a8e302a9eeaa5cc47475b4718bf02f1fc497f19ceac9f32782db0d";
         assert_eq!(Envelope::seal(&manifest, &[]).unwrap().digest().to_string(), expected);

@@ -2,7 +2,7 @@
 
 use cairn_types::health::Code;
 
-const MANUAL: &str = include_str!("../../../../docs/troubleshooting.md");
+const MANUAL: &str = include_str!("../../../../../docs/troubleshooting.md");
 
 /// Returns a finding's cause, and its page in Markdown.
 pub(super) fn page(code: Code) -> Option<(String, String)> {

@@ -166,7 +166,7 @@ mod tests {
 
     #[test]
     fn golden_file_round_trips() {
-        let golden = include_bytes!("../../../../tests/samples/0.5.1/coordinator.state");
+        let golden = include_bytes!("../../../../../tests/samples/0.5.1/coordinator.state");
         let durable = decode(golden).unwrap();
         assert_eq!((durable.epoch, durable.versions.len(), durable.channels.len()), (2, 4, 4));
         assert!(durable.versions.contains_key(&("hunt".to_owned(), "1.0.0".to_owned())));

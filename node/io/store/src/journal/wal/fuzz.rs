@@ -40,7 +40,7 @@ pub fn fuzz_wal(data: &[u8]) {
 
 #[test]
 fn corpus_inputs_pass_the_fuzz_target() {
-    let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fuzz/corpus/wal");
+    let corpus = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fuzz/corpus/wal");
     for entry in std::fs::read_dir(corpus).unwrap() {
         fuzz_wal(&std::fs::read(entry.unwrap().path()).unwrap());
     }

@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn troubleshooting_has_one_entry_for_each_code() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/troubleshooting.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/troubleshooting.md");
         let page = std::fs::read_to_string(path).unwrap();
         for severity in Severity::ALL {
             let (_, section) = page.split_once(&format!("Severity `{}`", severity.name())).unwrap();
