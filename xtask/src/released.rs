@@ -20,6 +20,14 @@ pub(crate) struct Release {
 /// The latest release.
 pub(crate) const PREVIOUS: Release = Release {
     variable: "CAIRN_PREVIOUS",
+    version: "0.9.0",
+    commit: "1aadd708f7e7b62cd787604cebc73ae2476f9d01",
+    profile: ("cross", "cross"),
+};
+
+/// The last release without monthly timers.
+pub(crate) const BEFORE_0_9: Release = Release {
+    variable: "CAIRN_BEFORE_0_9",
     version: "0.8.0",
     commit: "1674ec03780ef1f55de21978ee9d3c0a051a472b",
     profile: ("cross", "cross"),

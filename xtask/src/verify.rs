@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::ignored::{self, Class, Test};
 use crate::part::Part;
 use crate::programs::{self, is_root, require_root};
-use crate::released::{BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, OLDEST, PREVIOUS};
+use crate::released::{BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST, PREVIOUS};
 use crate::step::{all_passed, cargo, output, root, run};
 use crate::timing::{self, Cost, TestRun};
 use crate::tools::{self, Programs};
@@ -254,7 +254,7 @@ pub(crate) fn long_tests() -> Result<(), String> {
     long.retain(|test| test.class == Class::Long);
     let mut programs = fetch(&Part::ALL)?;
     programs.push(("CAIRN_ARGOCD", crate::kube::argocd()?));
-    for release in [BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, OLDEST] {
+    for release in [BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST] {
         programs.push((release.variable, release.binary()?));
     }
     let filter = format!("({}) - {SIMULATION}", ignored::filter(&long));

@@ -8,13 +8,14 @@ use crate::step::{cargo, root, run};
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each file that holds the number, with the text around it. `{}` stands for the number.
-const VERSIONED_FILES: [(&str, &[&str]); 17] = [
+const VERSIONED_FILES: [(&str, &[&str]); 18] = [
     ("Cargo.toml", &["\nversion = \"{}\"", "{ version = \"{}\", path"]),
     ("helm/cairn/Chart.yaml", &["\nversion: {}\n", "appVersion: {}\n"]),
     ("helm/game/Chart.yaml", &["\nversion: {}\n", "    version: {}\n"]),
     ("examples/kubernetes/agones-daemonset.yaml", &["/cairn:{}"]),
     ("examples/kubernetes/agones-sidecar.yaml", &["/cairn:{}"]),
     ("examples/kubernetes/game-on-daemonset.yaml", &["/cairn:{}"]),
+    ("sdk/go/README.md", &["@v{}"]),
     ("sdk/go/report.go", &["\"go {}\""]),
     ("sdk/java/pom.xml", &["<version>{}</version>"]),
     ("sdk/node/src/link.ts", &["\"node {}\""]),

@@ -3,44 +3,12 @@
 //! CONTRIBUTING.md says what is excusable. A test stops at its first failed assertion, so check the rest of it
 //! before adding it here.
 
-pub(super) const EXCUSES: &[Excuse] = &[
-    Excuse {
-        test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
-        failure: r#"no Some("cairn_build_info{version="#,
-        reason: "it expects its own version number",
-        may_pass: false,
-    },
-    Excuse {
-        test: "languages::reports::unknown_openfeature_flags_fail_a_canary",
-        failure: "Error: 9.0.0 is live on all of cases/dev",
-        reason: "corrected result: reading a flag that neither version has is no error",
-        may_pass: false,
-    },
-    Excuse {
-        test: "games::health::a_stalled_step_is_rolled_back_and_only_a_dead_server_quarantines",
-        failure: "--on-stall rollback` ended with exit status: 0",
-        reason: "corrected result: a server that vanishes once does not quarantine the version",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::openapi::every_route_and_response_is_documented",
-        failure: "Additional properties are not allowed ('kills' was unexpected)",
-        reason: "the history has the new JSON field `kills`",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::changes::history_rollback_and_the_console_show_the_same_changes",
-        failure: r#""weapons[axe].damage: <del>12</del> → <ins>14</ins>" in <!DOCTYPE html>"#,
-        reason: "the console's layout: the name of a changed cell has its own element",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::console::release_rollback_and_kill_work_by_keyboard_alone",
-        failure: "the keyboard does not come to rule:",
-        reason: "the console's layout: the kill form has a search field instead of a drop-down list",
-        may_pass: false,
-    },
-];
+pub(super) const EXCUSES: &[Excuse] = &[Excuse {
+    test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
+    failure: r#"no Some("cairn_build_info{version="#,
+    reason: "it expects its own version number",
+    may_pass: false,
+}];
 
 /// Exit codes of nextest.
 const NO_TESTS_RUN: i32 = 4;

@@ -4,15 +4,15 @@ use anyhow::{Result, ensure};
 use cairn_harness::{exit, slot};
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
-use super::release::PREVIOUS;
+use super::release::BEFORE_0_9;
 
 const RULES: &str = "timer \"fair\" {\ncron = \"0 9 * * SUN#1\"\nzone = \"UTC\"\n}\n";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and the previous release"]
+#[ignore = "long: needs etcd and release 0.8.0"]
 async fn older_agents_block_monthly_timers() -> Result<()> {
     let _slot = slot::take();
-    let mut cluster = Cluster::start(PREVIOUS).await?;
+    let mut cluster = Cluster::start(BEFORE_0_9).await?;
     cluster.restart(1, Release::Current).await?;
     let via = Via { cli: Release::Current, host: 1 };
     let before = cluster.release(via).await?;
