@@ -10,6 +10,31 @@ use serde_json::Value;
 /// A replacement for a third-party crate, not a part of Cairn.
 const STAND_IN: &str = "tonic-prost-build";
 
+/// The pure crates, which every group may use. `/*` stands for a folder and everything below it.
+const SHARED: [&str; 5] =
+    ["merkle", "gossip", "ruleset/bundle", "ruleset/template", "node/cores/*"];
+
+/// The folders below `node`, and what else their crates may depend on, also indirectly.
+const GROUPS: [(&str, &[&str]); 4] = [
+    ("cores", &[]),
+    ("io", &["node/io/*", "sdk"]),
+    (
+        "clients",
+        &[
+            "node/clients/*",
+            "node/build-aids/rolls",
+            "node/io/outbound",
+            "node/io/platform",
+            "node/io/runtime",
+            "node/io/store",
+            "node/io/trust",
+            "ruleset/*",
+            "sdk",
+        ],
+    ),
+    ("build-aids", &["ruleset", "sdk"]),
+];
+
 struct Member {
     directory: PathBuf,
     /// Excludes dev and build dependencies.
@@ -52,26 +77,41 @@ fn sources(path: &Path) -> Vec<(PathBuf, String)> {
     }
 }
 
-#[test]
-fn the_agent_does_not_depend_on_the_compiler() {
-    let server = transitive_dependencies(&members(), "cairn-api");
-    assert!(server.contains("cairn-agent") && server.contains("cairn-bundle"), "{server:?}");
-    assert!(!server.contains("cairn-ruleset"), "{server:?}");
+/// Returns the folder below `node` that holds a crate, or `None` for the binary and for crates elsewhere.
+fn group(member: &Member) -> Option<&str> {
+    member.directory.parent()?.strip_prefix(root().join("node")).ok()?.to_str()
 }
 
 #[test]
-fn clients_do_not_depend_on_the_agent() {
+fn every_crate_below_node_is_in_a_documented_group() {
     let members = members();
-    for name in [
-        "cairn-authoring",
-        "cairn-client",
-        "cairn-console",
-        "cairn-kubernetes",
-        "cairn-lsp",
-        "cairn-runtime",
-    ] {
-        let used = transitive_dependencies(&members, name);
-        assert!(!used.is_empty() && !used.contains("cairn-agent"), "{name}: {used:?}");
+    let groups = BTreeSet::from_iter(members.values().filter_map(group));
+    assert_eq!(groups, BTreeSet::from_iter(GROUPS.map(|(name, _)| name)));
+    for group in groups {
+        assert!(root().join("node").join(group).join("README.md").is_file(), "{group}");
+    }
+}
+
+#[test]
+fn a_crate_depends_only_on_what_its_group_allows() {
+    let members = members();
+    for (name, member) in &members {
+        let Some((own, allowed)) = GROUPS.iter().find(|(name, _)| group(member) == Some(name))
+        else {
+            continue;
+        };
+        for used in transitive_dependencies(&members, name) {
+            let Some(directory) = members.get(&used).map(|used| &used.directory) else {
+                assert!(*own != "cores" || used != "tokio", "{name} is a core, but uses tokio");
+                continue;
+            };
+            let matches = |pattern: &&str| match pattern.strip_suffix("/*") {
+                Some(folder) => directory.starts_with(root().join(folder)),
+                None => *directory == root().join(pattern),
+            };
+            let is_allowed = SHARED.iter().chain(*allowed).any(matches);
+            assert!(is_allowed, "{name} depends on {used}; see node/{own}/README.md");
+        }
     }
 }
 
