@@ -56,7 +56,7 @@ impl Fleet {
             binary: binary.to_owned(),
             etcd_endpoint: etcd_endpoint.unwrap_or_default(),
             seed_port: Cell::new(GOSSIP_PORT),
-            is_rejoining: Cell::new(false),
+            rejoining: RefCell::default(),
             has_single_seed: scenario.single_seed,
             network,
             directory,

@@ -32,6 +32,7 @@ pub(crate) struct Monitor<'a> {
     /// Each with its subject, so that it is reported once.
     found: RefCell<Vec<(String, Finding)>>,
     unjudged_games: RefCell<BTreeSet<String>>,
+    unjudged_findings: RefCell<BTreeSet<String>>,
 }
 
 /// The output of one command at one host.
@@ -48,11 +49,17 @@ struct View {
 
 impl<'a> Monitor<'a> {
     pub(crate) fn new(fleet: &'a Fleet) -> Monitor<'a> {
-        Monitor { fleet, found: RefCell::default(), unjudged_games: RefCell::default() }
+        Monitor {
+            fleet,
+            found: RefCell::default(),
+            unjudged_games: RefCell::default(),
+            unjudged_findings: RefCell::default(),
+        }
     }
 
     pub(crate) fn into_findings(self, coverage: &mut Coverage) -> Vec<Finding> {
         coverage.unjudged_games.extend(self.unjudged_games.into_inner());
+        coverage.unjudged_findings.extend(self.unjudged_findings.into_inner());
         self.found.into_inner().into_iter().map(|(_, finding)| finding).collect()
     }
 
@@ -208,10 +215,9 @@ impl<'a> Monitor<'a> {
         if !self.due().contains(problem) {
             return;
         }
-        // The first agent to rejoin ends the controller's `no_hosts`, but its minute starts with the last one.
-        if self.fleet.testbed.is_rejoining.get() {
+        if problem.is_rejoining(&self.fleet.testbed.rejoining.borrow()) {
             let reason = format!("{}, while the agents rejoin the controller", problem.description);
-            self.unjudged_games.borrow_mut().insert(reason);
+            self.unjudged_findings.borrow_mut().insert(reason);
             return;
         }
         let shown = if view.text.is_empty() { "nothing" } else { &view.text };

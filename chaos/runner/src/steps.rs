@@ -214,9 +214,17 @@ impl<'a> Steps<'a> {
         } else if matches!(step.action, Action::Move) {
             testbed.seed_port.set(testbed.seed_port.get() + 100);
             let agents = self.fleet.hosts().iter().skip(1);
-            testbed.is_rejoining.set(true);
-            try_join_all(agents.map(|host| host.restart_agent(None))).await?;
-            testbed.is_rejoining.set(false);
+            testbed.rejoining.replace(agents.clone().map(|host| host.number).collect());
+            let rejoin = async |host: &Host| {
+                host.restart_agent(None).await?;
+                // A host without power stays off.
+                if !host.is_running() {
+                    testbed.rejoining.borrow_mut().remove(&host.number);
+                }
+                anyhow::Ok(())
+            };
+            try_join_all(agents.map(rejoin)).await?;
+            testbed.rejoining.take();
         } else if !matches!(step.action, Action::Cut { .. }) {
             for host in self.hosts(number) {
                 end_at(self.fleet.host(host), &step.action).await?;

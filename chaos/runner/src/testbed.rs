@@ -1,6 +1,7 @@
 //! The shared configuration of a fleet's hosts, and the `setup` and `join` commands that configure them.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -29,8 +30,8 @@ pub(crate) struct Testbed {
     pub(crate) etcd_endpoint: String,
     /// The gossip port in the agents' seeds.
     pub(crate) seed_port: Cell<u16>,
-    /// Whether the agents are restarting with the address of a controller that has moved.
-    pub(crate) is_rejoining: Cell<bool>,
+    /// The hosts whose agents are being restarted with the address of a controller that has moved.
+    pub(crate) rejoining: RefCell<BTreeSet<u8>>,
     pub(crate) has_single_seed: bool,
     pub(crate) network: Network,
     pub(crate) directory: TempDir,

@@ -102,6 +102,16 @@ impl Problem {
             || (layout.is_controller(host) || is_apart) && has_code(&NO_CONTROLLER)
     }
 
+    /// Whether it concerns `hosts`, which are rejoining a moved controller. The first to arrive ends the controller's
+    /// `no_hosts`, which stood for the move and for their problems, but its minute starts with the last one.
+    pub(crate) fn is_rejoining(&self, hosts: &BTreeSet<u8>) -> bool {
+        match (self.host, self.kind) {
+            // The move itself, and a share of crashes that those hosts count.
+            (Some(0), Kind::Host) | (None, Kind::Crashes) => !hosts.is_empty(),
+            (host, _) => host.is_some_and(|host| hosts.contains(&host)),
+        }
+    }
+
     /// Whether it is a game in a pod that may be waiting for its seed, which a finding names instead of the game.
     /// A new pod joins through the controller, and its game stays down until it has.
     pub(crate) fn may_wait_for_seed(&self, shown: &Shown, record: &Record, now: Duration) -> bool {

@@ -25,10 +25,13 @@ pub struct Coverage {
     pub unjudged_commands: Vec<String>,
     /// The games that a fault may have kept from getting their rules.
     pub unjudged_games: Vec<String>,
+    /// The findings that were missing while their hosts rejoined a moved controller.
+    pub unjudged_findings: Vec<String>,
 }
 
 impl Coverage {
     pub(crate) fn unjudged(&self) -> impl Iterator<Item = &String> {
-        self.unjudged_rollouts.iter().chain(&self.unjudged_commands).chain(&self.unjudged_games)
+        let commands = self.unjudged_rollouts.iter().chain(&self.unjudged_commands);
+        commands.chain(&self.unjudged_games).chain(&self.unjudged_findings)
     }
 }

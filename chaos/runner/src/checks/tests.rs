@@ -471,3 +471,20 @@ fn an_unreachable_seed_excuses_only_a_pod_whose_controller_is_disabled() {
         assert_eq!(problem.may_wait_for_seed(&shown, &record, s(80)), expected, "{record}");
     }
 }
+
+#[test]
+fn a_move_excuses_only_the_findings_of_rejoining_hosts() {
+    use findings::{Kind, Problem};
+    for (kind, host, rejoining, expected) in [
+        (Kind::GameDown, Some(1), &[1, 2][..], true),
+        (Kind::GameDown, Some(3), &[1, 2], false),
+        (Kind::Host, Some(0), &[1], true),
+        (Kind::Host, Some(0), &[], false),
+        (Kind::Disk, Some(0), &[1], false),
+        (Kind::Timer, None, &[1], false),
+    ] {
+        let problem = Problem { kind, host, description: String::new(), limit: None };
+        let hosts = rejoining.iter().copied().collect();
+        assert_eq!(problem.is_rejoining(&hosts), expected, "{problem:?}");
+    }
+}

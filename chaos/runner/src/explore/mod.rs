@@ -51,6 +51,7 @@ pub struct Summary {
     command_count: usize,
     unjudged_command_count: usize,
     unjudged_game_count: usize,
+    unjudged_finding_count: usize,
     /// The seeds that could not run to completion.
     unfinished: Vec<u64>,
     is_interrupted: bool,
@@ -157,6 +158,7 @@ impl Summary {
         self.command_count += coverage.command_count;
         self.unjudged_command_count += coverage.unjudged_commands.len();
         self.unjudged_game_count += coverage.unjudged_games.len();
+        self.unjudged_finding_count += coverage.unjudged_findings.len();
         for limit in outcome.within_limits.iter().filter_map(|finding| finding.limit) {
             self.limits.entry(limit).or_default().push(seed);
         }
@@ -193,11 +195,13 @@ impl fmt::Display for Summary {
         let rollout_count: usize = self.rollouts.values().flat_map(BTreeMap::values).sum();
         writeln!(
             f,
-            "\nnot judged: {} of {rollout_count} staged rollouts, {} of {} other commands, {} observations of games",
+            "\nnot judged: {} of {rollout_count} staged rollouts, {} of {} other commands, {} observations of games, \
+             {} findings of rejoining hosts",
             self.unjudged_rollout_count,
             self.unjudged_command_count,
             self.command_count,
-            self.unjudged_game_count
+            self.unjudged_game_count,
+            self.unjudged_finding_count
         )?;
         for (limit, seeds) in &self.limits {
             writeln!(f, "{} within the {limit}: seeds {seeds:?}", seeds.len())?;
