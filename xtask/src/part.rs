@@ -9,6 +9,7 @@ pub(crate) enum Part {
     Lint,
     /// Every test that is not ignored.
     Default,
+    /// The ignored tests of [`OPTIMISED`].
     Sim,
     /// Every ignored test that no other part or tier has.
     Fleet,
@@ -18,6 +19,24 @@ pub(crate) enum Part {
     Chaos,
     Rustdoc,
 }
+
+/// A binary of integration tests.
+pub(crate) struct Suite {
+    pub(crate) package: &'static str,
+    pub(crate) name: &'static str,
+    folder: &'static str,
+}
+
+/// The pure suites whose ignored tests are [`Part::Sim`]. For the others, an optimised build costs more than it saves.
+pub(crate) const OPTIMISED: [Suite; 3] = [
+    Suite {
+        package: "cairn-bridge",
+        name: "sequences",
+        folder: "node/cores/bridge/tests/sequences",
+    },
+    Suite { package: "cairn-chaos", name: "it", folder: "chaos/tests/it" },
+    Suite { package: "cairn-gossip", name: "it", folder: "gossip/tests/it" },
+];
 
 /// The programs that put a test into [`Part::Languages`], as its `#[ignore]` names them.
 const LANGUAGES: [&str; 8] = ["c++", "chromium", "dotnet", "go", "jdk", "mono", "node", "python3"];
@@ -49,7 +68,7 @@ impl Part {
     pub(crate) fn of(test: &Test) -> Part {
         let programs = test.reason.strip_prefix("needs ").unwrap_or_default().to_lowercase();
         let needs = |names: &[&str]| programs.split([' ', ',']).any(|word| names.contains(&word));
-        if test.file.starts_with("chaos/tests/it") {
+        if OPTIMISED.iter().any(|suite| test.file.starts_with(suite.folder)) {
             Part::Sim
         } else if needs(&["helm", "kubectl", "kube-apiserver", "cgroup"]) {
             Part::Kubernetes
@@ -67,38 +86,46 @@ impl Part {
     /// Whether this part is meant to catch a mistake in `file`. Nearly every test runs the agent, so the
     /// dependency graph would name every part. For [`Part::Sim`] it is exact, and `check` uses it.
     pub(crate) fn covers(self, file: &Path) -> bool {
-        let prefixes = match self {
-            Part::Lint | Part::Default => return true,
-            Part::Rustdoc => return file.extension().is_some_and(|extension| extension == "rs"),
-            Part::Sim => return false,
+        match self {
+            Part::Lint | Part::Default => true,
+            Part::Rustdoc => file.extension().is_some_and(|extension| extension == "rs"),
+            _ => self.prefixes().any(|prefix| file.to_string_lossy().starts_with(prefix)),
+        }
+    }
+
+    /// Returns the start of each path that a part of [`Part::SYSTEM`] covers.
+    fn prefixes(self) -> impl Iterator<Item = &'static str> {
+        let own = match self {
+            Part::Lint | Part::Default | Part::Rustdoc | Part::Sim => "",
             Part::Fleet => {
                 ".pre-commit README.md docs/ examples/ gossip/ helm/ merkle/ node/ packaging/ \
                  ruleset/ sdk/c/ sdk/src/ sdk/tests/ tests/ xtask/src/package/"
             }
             Part::Languages => {
-                "docs/games docs/sdk docs/socket node/io/api/ node/clients/console/ node/cores/games/ node/io/runtime/ \
-                 node/tests/it/editors node/tests/it/odds node/tests/it/servers/console ruleset/ \
-                 sdk/ tests/agree/ tests/tests/it/content_api tests/tests/it/languages \
-                 xtask/src/managed xtask/src/package/"
+                "docs/games docs/sdk docs/socket node/clients/console/ node/cores/games/ \
+                 node/io/api/ node/io/runtime/ node/tests/it/editors node/tests/it/odds \
+                 node/tests/it/servers/console ruleset/ sdk/ tests/agree/ \
+                 tests/tests/it/content_api tests/tests/it/languages xtask/src/managed \
+                 xtask/src/package/"
             }
             Part::Kubernetes => {
                 "docs/files-on-servers docs/gitops docs/kubernetes examples/kubernetes/ helm/ \
-                 node/cores/bridge/ node/cores/control/ node/clients/kubernetes/ tests/kubernetes/ \
+                 node/clients/kubernetes/ node/cores/bridge/ node/cores/control/ tests/kubernetes/ \
                  tests/tests/it/helm xtask/src/kube"
             }
             Part::Upgrade => {
-                "gossip/src/ merkle/src/ node/io/agent/ node/io/api/ node/clients/client/ node/cores/control/ \
-                 node/io/coordinator/ node/cores/core/ node/io/store/ node/io/trust/ node/cores/types/ ruleset/bundle/ \
-                 tests/tests/it/upgrade xtask/src/released"
+                "gossip/src/ merkle/src/ node/clients/client/ node/cores/control/ node/cores/core/ \
+                 node/cores/types/ node/io/agent/ node/io/api/ node/io/coordinator/ node/io/store/ \
+                 node/io/trust/ ruleset/bundle/ tests/tests/it/upgrade xtask/src/released"
             }
             Part::Chaos => {
-                "chaos/runner/ chaos/scenarios/ gossip/src/ node/io/agent/ node/cores/control/ \
-                 node/io/coordinator/ node/cores/core/ node/cores/games/ node/io/runtime/ node/io/servers/ node/io/store/ \
-                 node/cores/timers/"
+                "chaos/runner/ chaos/scenarios/ gossip/src/ node/cores/control/ node/cores/core/ \
+                 node/cores/games/ node/cores/timers/ node/io/agent/ node/io/coordinator/ \
+                 node/io/runtime/ node/io/servers/ node/io/store/"
             }
         };
-        let mut prefixes = prefixes.split(' ').chain(SYSTEM_INPUTS.split(' '));
-        prefixes.any(|prefix| file.to_string_lossy().starts_with(prefix))
+        let shared = if Part::SYSTEM.contains(&self) { SYSTEM_INPUTS } else { "" };
+        own.split_whitespace().chain(shared.split_whitespace())
     }
 }
 
@@ -112,6 +139,7 @@ mod tests {
     fn a_test_is_in_the_part_that_fetches_its_programs() {
         for (file, reason, part) in [
             ("chaos/tests/it/seeds.rs", "slow: a sweep of seeds", Part::Sim),
+            ("gossip/tests/it/soak.rs", "slow: more seeds", Part::Sim),
             ("tests/tests/it/chaos.rs", "needs root, etcd and ip", Part::Chaos),
             ("a.rs", "needs root, helm and nginx", Part::Kubernetes),
             ("a.rs", "needs root and cgroup v1", Part::Kubernetes),
@@ -131,10 +159,25 @@ mod tests {
     }
 
     #[test]
+    fn every_prefix_matches_a_file() {
+        for prefix in Part::SYSTEM.into_iter().flat_map(Part::prefixes) {
+            let (folder, start) = prefix.rsplit_once('/').unwrap_or(("", prefix));
+            let mut entries =
+                std::fs::read_dir(root().join(folder)).into_iter().flatten().flatten();
+            let exists =
+                entries.any(|entry| entry.file_name().to_string_lossy().starts_with(start));
+            assert!(exists, "no path starts with {prefix}");
+        }
+    }
+
+    #[test]
     fn no_part_is_empty() {
         let tests = ignored::tests(&root()).unwrap();
         for part in Part::SYSTEM.into_iter().chain([Part::Sim]) {
             assert!(tests.iter().any(|test| Part::of(test) == part), "{part:?}");
+        }
+        for Suite { folder, .. } in OPTIMISED {
+            assert!(tests.iter().any(|test| test.file.starts_with(folder)), "{folder}");
         }
     }
 

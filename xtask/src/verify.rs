@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use crate::ignored::{self, Class, Test};
-use crate::part::Part;
+use crate::part::{OPTIMISED, Part, Suite};
 use crate::programs::{self, is_root, require_root};
 use crate::released::{BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST, PREVIOUS};
 use crate::step::{all_passed, cargo, output, root, run};
@@ -21,7 +21,7 @@ Usage: cargo xtask verify [PART]...
 Parts (default: all):
   lint        format, lock files, clippy, and the linters of the other languages
   default     the tests of `cargo test --workspace`
-  sim         the simulation's sweeps
+  sim         the simulation's sweeps, and the slow tests of gossip and the bridge, optimised
   fleet       every ignored test that no other part has: etcd, packages, real servers
   languages   the SDKs, generated code, editors and the console in a browser
   kubernetes  the charts, the bridge and real pods
@@ -32,8 +32,6 @@ Parts (default: all):
 `cargo xtask check` names the parts that a change affects. Only a failure of lint stops the others.
 ";
 
-/// The tests that [`simulation`] runs instead of nextest.
-const SIMULATION: &str = "binary_id(cairn-chaos::it)";
 /// The test of `chaos/scoreboard.txt`, which runs in the part `sim` and in `nightly`.
 const SCOREBOARD: &str = "scoreboard_is_unchanged";
 /// Cases of each `proptest!` in `nightly`, in place of its own number.
@@ -191,7 +189,13 @@ fn system_filter(parts: &[Part], tests: &[Test]) -> String {
         false => ignored::filter(wanted),
     };
     let skipped = ignored::filter(tests.iter().filter(|test| !can_run(test)));
-    format!("{selected} - {skipped} - {SIMULATION}")
+    format!("{selected} - {skipped} - {}", optimised_filter())
+}
+
+/// Returns a filter for the tests that [`simulation`] runs instead of nextest.
+fn optimised_filter() -> String {
+    let ids = OPTIMISED.map(|Suite { package, name, .. }| format!("binary_id({package}::{name})"));
+    format!("({})", ids.join(" | "))
 }
 
 /// Divides the outcome of a shared run among its parts. A failure of no particular test fails them all.
@@ -257,7 +261,7 @@ pub(crate) fn long_tests() -> Result<(), String> {
     for release in [BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST] {
         programs.push((release.variable, release.binary()?));
     }
-    let filter = format!("({}) - {SIMULATION}", ignored::filter(&long));
+    let filter = format!("({}) - {}", ignored::filter(&long), optimised_filter());
     let mut tests = nextest::command(tools::node_folder()?)?;
     tests.envs(programs).args(["--run-ignored=only", "-E", &filter]);
     let mut properties = nextest::command(None)?;
@@ -286,14 +290,16 @@ fn lower_priority() -> Result<(), String> {
     set("chrt", ["--idle", "--pid", "0"]).or_else(|_| set("renice", ["-n", "19", "-p"])).map(drop)
 }
 
-/// Runs the simulation tests with the protocol crates optimized, which pays off over hundreds of seeds.
+/// Runs the tests of [`OPTIMISED`] with the protocol crates optimized, which pays off over hundreds of seeds.
 fn simulation(selection: &[&str]) -> Result<(), String> {
     // Remove records of tests that may no longer exist.
     let _ = std::fs::remove_dir_all(simulated_dir());
     let mut sweeps = cargo();
-    sweeps.args(["test", "--locked"]);
-    sweeps.args(["--profile=sim", "--package=cairn-chaos", "--test=it", "--"]);
-    run("simulation", sweeps.args(selection))
+    sweeps.args(["test", "--locked", "--profile=sim", "--no-fail-fast"]);
+    for Suite { package, name, .. } in OPTIMISED {
+        sweeps.args(["--package", package, "--test", name]);
+    }
+    run("simulation", sweeps.arg("--").args(selection))
 }
 
 pub(crate) fn documentation() -> Result<(), String> {
@@ -358,7 +364,7 @@ mod tests {
             (&[Part::Languages, Part::Kubernetes], r"test(/\b(go|helm)$/)"),
             (&[Part::Upgrade], "none()"),
         ] {
-            let expected = format!(r"{selected} - test(/\b(month)$/) - {SIMULATION}");
+            let expected = format!(r"{selected} - test(/\b(month)$/) - {}", optimised_filter());
             assert_eq!(system_filter(parts, &ignored_tests()), expected);
         }
     }

@@ -178,6 +178,7 @@ fn pending_and_pinned_canaries_are_no_evidence() {
 }
 
 #[test]
+#[ignore = "slow: a long simulation"]
 fn the_same_seed_gives_the_same_trace() {
     let trace = |seed| {
         let report = run(seed, &Config { nodes_max: 4, ..short() });
@@ -190,6 +191,7 @@ fn the_same_seed_gives_the_same_trace() {
 }
 
 #[test]
+#[ignore = "slow: a run for each defect"]
 fn seeded_defect_is_detected() {
     assert_detected(BUGS.iter().find(|defect| defect.bug == Bug::SuccessByGeneration).unwrap());
 }

@@ -17,6 +17,7 @@ fn assert_detected(defect: &SeededDefect) {
 }
 
 #[test]
+#[ignore = "slow: a run for each defect"]
 fn duplicate_and_loss_defects_are_detected() {
     for bug in [Bug::DedupePerConnection, Bug::UnreadCountsAsSent] {
         assert_detected(BUGS.iter().find(|defect| defect.bug == bug).unwrap());

@@ -18,6 +18,7 @@ fn check(nodes: u32) {
 }
 
 #[test]
+#[ignore = "slow: a long simulation"]
 fn a_slow_fleet_keeps_its_members_and_rolls_back() {
     check(12);
 }
@@ -29,6 +30,7 @@ fn a_large_slow_fleet_keeps_its_members_and_rolls_back() {
 }
 
 #[test]
+#[ignore = "slow: a long simulation"]
 fn without_local_health_live_nodes_are_declared_down() {
     let error = overload(1, 12, Some(Bug::IgnoreLocalHealth)).unwrap_err();
     assert_eq!(error, "slow: a live node was declared down");

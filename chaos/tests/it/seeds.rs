@@ -52,11 +52,13 @@ fn sweep_disasters(seeds: Range<u64>) -> Counts {
 }
 
 #[test]
+#[ignore = "slow: a long simulation"]
 fn a_lost_zone_causes_no_violation() {
     assert!(sweep_disasters(3..4).of(Fault::LoseZone) > 0);
 }
 
 #[test]
+#[ignore = "slow: a long simulation"]
 fn a_gap_counts_the_stored_events_before_an_evicted_one() {
     assert!(sweep_disasters(5_230_135_744..5_230_135_745).delivered > 0);
 }

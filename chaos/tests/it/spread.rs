@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_chaos::sim::spread;
 
 #[test]
+#[ignore = "slow: a long simulation"]
 fn updates_reach_every_node_in_three_regions_about_once() {
     let spread = spread(1, 60);
     println!("{spread}");

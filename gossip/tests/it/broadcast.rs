@@ -105,6 +105,7 @@ fn release(net: &mut Net, number: u8, record: &mut Option<ChannelRecord>) {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn small_change_uses_little_bandwidth() {
     let mut net = joined_net();
     let mut record = None;
@@ -165,6 +166,7 @@ fn all_have(net: &Net, record: &ChannelRecord) -> bool {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn directive_is_sent_once_per_node_despite_coordinator_watchers() {
     let (mut net, rollback) = prepare_rollback();
     for watcher in 1..=10 {
@@ -264,6 +266,7 @@ fn flushed_status_survives_crash_of_origin_and_one_peer() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn directive_propagates_after_proposer_crashes() {
     let (mut net, rollback) = prepare_rollback();
     net.crash(7);
@@ -272,6 +275,7 @@ fn directive_propagates_after_proposer_crashes() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn directive_bypasses_hung_node() {
     check_hung_nodes(&[6]);
 }
@@ -293,6 +297,7 @@ fn check_hung_nodes(nodes: &[u8]) {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn stable_cluster_detects_hung_node_without_new_connections() {
     let mut net = joined_net();
     net.run(30_000);
@@ -305,6 +310,7 @@ fn stable_cluster_detects_hung_node_without_new_connections() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn starved_cluster_suspects_only_failed_nodes() {
     let mut net = joined_net();
     net.run(30_000);
@@ -318,6 +324,7 @@ fn starved_cluster_suspects_only_failed_nodes() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn starved_cluster_detects_hung_node() {
     let mut net = joined_net();
     net.run(30_000);

@@ -46,6 +46,7 @@ fn lagging_node_is_repaired_by_several_peers() {
 
 /// The peer advertises all events and then stops responding.
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn unresponsive_peer_does_not_stall_catch_up() {
     let mut net = with_events();
     net.boot(7, Disk::default());

@@ -61,6 +61,7 @@ fn fleets() -> [Net; 3] {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn a_host_that_reaches_one_member_is_fully_served() {
     for mut net in fleets() {
         let bundle = net.add_bundle(1, 1, &[50_000; 30]).bundle;
@@ -93,6 +94,7 @@ fn a_host_that_reaches_one_member_is_fully_served() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn only_dead_hosts_are_declared_down() {
     for mut net in fleets() {
         for _ in 0..600 {
@@ -107,6 +109,7 @@ fn only_dead_hosts_are_declared_down() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn a_site_that_was_cut_off_returns() {
     for mut net in fleets() {
         let (site, rest): (Vec<u8>, Vec<u8>) = net.nodes.keys().partition(|n| *n / 10 == 2);
@@ -171,6 +174,7 @@ fn a_fleet_whose_members_reach_each_other_has_no_attachments() {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn the_loss_of_a_tenth_of_a_fleet_attaches_no_node() {
     let mut net = Net::new(80, seed_directly);
     name_controllers(&mut net, &[1]);
@@ -191,6 +195,7 @@ fn name_controllers(net: &mut Net, controllers: &[u8]) {
 }
 
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn a_kill_arrives_within_seconds_after_routers_forget_their_connections() {
     // An outage may come first, also one after which the hosts count as down.
     for outage_ms in [0, 5_000, 30_000] {

@@ -56,6 +56,7 @@ fn members_that_leave_are_never_unreported_and_are_soon_gone() {
 
 /// A node that is cut off declares all others down, and tells them when it returns.
 #[test]
+#[ignore = "slow: a large fleet, or a long time"]
 fn verdicts_of_an_isolated_node_remove_no_live_member() {
     let others = [1, 2, 3, 4, 5, 6];
     let mut net = Net::new(7, |_| {});

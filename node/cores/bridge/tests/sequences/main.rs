@@ -7,6 +7,7 @@ mod system;
 mod world;
 
 use std::collections::BTreeSet;
+use std::io::Write;
 
 use properties::Property;
 use world::World;
@@ -115,31 +116,53 @@ struct Outcome {
     has_warning: bool,
 }
 
-/// Checks every continuation of up to `length` steps, and returns their number. Adds what 0.8's rules violate.
-fn explore(world: &World, length: usize, violated: &mut BTreeSet<Property>) -> usize {
-    violated.extend(world.violated_by_0_8);
-    let steps = MODELLED.iter().chain(&OTHERS).filter(|_| length > 0);
-    let worlds = steps.filter_map(|step| world.after(*step));
-    worlds.map(|next| 1 + explore(&next, length - 1, violated)).sum()
+/// What a search has covered.
+#[derive(Default)]
+struct Coverage {
+    sequences_count: usize,
+    /// The sequences that end in a Helm rollback which no bridge can tell from an upgrade.
+    excused_count: usize,
+    violated_by_0_8: BTreeSet<Property>,
 }
 
-fn check_all(length: usize, count_min: usize) {
-    let mut violated = BTreeSet::new();
-    let count = explore(&World::new(), length, &mut violated);
-    eprintln!("{count} sequences");
-    assert!(count > count_min, "{count}");
-    assert_eq!(violated, Property::ALL.into());
+/// Checks every continuation of up to `length` steps.
+fn explore(world: &World, length: usize, coverage: &mut Coverage) {
+    coverage.violated_by_0_8.extend(world.violated_by_0_8);
+    let steps = MODELLED.iter().chain(&OTHERS).filter(|_| length > 0);
+    for next in steps.filter_map(|step| world.after(*step)) {
+        coverage.sequences_count += 1;
+        coverage.excused_count += usize::from(next.is_excused());
+        explore(&next, length - 1, coverage);
+    }
+}
+
+fn check_all(length: usize, count_min: usize, excused_max: usize) -> Coverage {
+    let mut coverage = Coverage::default();
+    explore(&World::new(), length, &mut coverage);
+    let Coverage { sequences_count, excused_count, .. } = coverage;
+    // Unlike `eprintln!`, this is not captured when the test passes.
+    let summary =
+        format!("{sequences_count} sequences of up to {length} steps, {excused_count} excused\n");
+    std::io::stderr().write_all(summary.as_bytes()).unwrap();
+    assert!(sequences_count > count_min && excused_count <= excused_max, "{summary}");
+    coverage
 }
 
 #[test]
+fn every_sequence_of_three_steps_has_the_properties() {
+    check_all(3, 4_000, 0);
+}
+
+#[test]
+#[ignore = "slow: a hundred thousand sequences"]
 fn every_sequence_of_four_steps_has_the_properties() {
-    check_all(4, 90_000);
+    assert_eq!(check_all(4, 90_000, 5).violated_by_0_8, Property::ALL.into());
 }
 
 #[test]
 #[ignore = "long: two million sequences"]
 fn every_sequence_of_five_steps_has_the_properties() {
-    check_all(5, 1_500_000);
+    check_all(5, 1_500_000, 138);
 }
 
 #[test]
@@ -170,7 +193,7 @@ fn the_rules_of_0_8_fail_in_these_incidents_and_no_later_step_repeats_that() {
     for (steps, property, live) in incidents {
         let world = World::after_all(steps);
         assert_eq!((world.violated_by_0_8, world.live()), (Some(property), live), "{steps:?}");
-        explore(&world, 2, &mut BTreeSet::new());
+        explore(&world, 2, &mut Coverage::default());
     }
 }
 

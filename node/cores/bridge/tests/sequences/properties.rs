@@ -80,6 +80,9 @@ pub(crate) struct Witness {
     /// `None` if the bridge has missed a spec that decides it.
     is_hidden: Option<bool>,
     last: Option<Object>,
+    /// Whether the last step is excused from [`Property::ReleasesNothing`]: a Helm rollback after an attempt at a
+    /// release, which looks exactly like an upgrade.
+    pub(crate) is_excused: bool,
 }
 
 impl Witness {
@@ -123,12 +126,14 @@ impl Witness {
             was_on_line: system.is_on_line(requested),
             went_live: false,
         };
-        let is_known = origin == Origin::HelmRollback && has_helm_run && has_returned;
+        let is_rollback = origin == Origin::HelmRollback && has_helm_run;
         let was_live = |one: &Seen| one.went_live && one.object.version == object.version;
         let edits_held_rollback = self.expected.releases_nothing.is_some_and(|one| one.is_some())
             && self.seen.last().is_some_and(|last| last.repeats(&now))
             && self.seen.iter().any(was_live);
-        let after_attempt = is_known.then(|| self.after_attempt(&now, system)).flatten();
+        let after_attempt = is_rollback.then(|| self.after_attempt(&now, system)).flatten();
+        self.is_excused |= after_attempt.is_some() && !has_returned;
+        let after_attempt = after_attempt.filter(|_| has_returned);
         self.expected = Expected {
             releases_nothing: after_attempt
                 .or(edits_held_rollback.then_some(Some(system.desired()))),

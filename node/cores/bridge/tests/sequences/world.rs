@@ -70,6 +70,10 @@ impl World {
         !self.system.is_ready(self.system.desired())
     }
 
+    pub(crate) fn is_excused(&self) -> bool {
+        self.witness.is_excused
+    }
+
     pub(crate) fn live(&self) -> u8 {
         self.system.outcome().live
     }
@@ -78,6 +82,7 @@ impl World {
     pub(crate) fn after(&self, step: Step) -> Option<World> {
         let (mut next, number) = (self.clone(), self.steps.len() as u8 + 2);
         next.steps.push(step);
+        next.witness.is_excused = false;
         next.model.take_if(|_| !MODELLED.contains(&step));
         let Object { version, values, overriding, .. } = self.object;
         let is_frozen = self.system.is_frozen();
