@@ -32,5 +32,6 @@ spec:
     name: poller
   upgrade:
     # Cairn rolls back a failed canary itself, and does not release a quarantined version on a retry.
+    # The feature gate DefaultToRetryOnFailure overrides `retries`.
     remediation:
       retries: 0

@@ -173,6 +173,9 @@ spec:
                       helmRollback:
                         description: Whether `helm rollback` is known to have applied the spec.
                         type: boolean
+                      afterFailure:
+                        description: Whether Helm has restored the version in place of a spec that was not Ready.
+                        type: boolean
                       wentLive:
                         description: Whether the spec's own version was fully rolled out.
                         type: boolean
@@ -194,13 +197,19 @@ spec:
                   type: integer
                   format: int64
                 highestHelmRevision:
-                  description: The highest value that the annotation has had.
+                  description: The highest value that the annotation has had since helmRestart.
                   type: integer
                   format: int64
                 firstHelmRevision:
                   description: The annotation's value when the object was created, unless that is 1.
                   type: integer
                   format: int64
+                helmRestart:
+                  description: The generation and spec.version at which the revisions were last counted from 1 again.
+                  type: object
+                  properties:
+                    generation: {type: integer, format: int64}
+                    version: {type: string}
                 idleHelmRollback:
                   description: Whether Helm's last command was a rollback between two revisions of one version.
                   type: boolean

@@ -4,8 +4,8 @@ use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
+use super::decision::Action;
 use super::ledger::{Effect, Ledger, latest_change};
-use super::undo::Action;
 use super::{Report, Request, approval, report};
 
 /// The time for which a version that a Helm rollback has brought back is a finding. It may be intended.
@@ -41,7 +41,7 @@ impl Ledger {
             Some(Effect { kind: Kind::Rollback, before: Some(left), replaced: false })
                 if is_return =>
             {
-                let hosts = report(current, status, live);
+                let hosts = report((current, history), status, live);
                 if hosts.ready != "True" {
                     let message = format!("rolling back from {left} to {live}: {}", hosts.message);
                     return Report { message, nodes: plain.nodes, ..hosts };
@@ -83,10 +83,11 @@ impl Ledger {
         let named = now.version.as_ref()?;
         let Some(change) = &now.change else {
             // Guards hold other specs too, but those are no rollbacks.
-            let decide = if now.helm_rollback { Ledger::action } else { Ledger::pattern_action };
             let is_idle = !now.went_live
                 && named != desired
-                && decide(self, current, history) == Ok(Action::Stay);
+                && self.decide(current, history).is_ok_and(|(action, is_return)| {
+                    action == Action::Stay && (is_return || now.helm_rollback)
+                });
             return is_idle.then(|| {
                 format!(
                     "NothingToUndo: it names {named}, and {} stays on {desired}",

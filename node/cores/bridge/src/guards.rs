@@ -1,88 +1,50 @@
-//! What a person has done outranks the [pattern](super::undo) of an object's specs.
-//!
-//! - A known Helm rollback that follows a release, or an attempt at one, releases nothing. Nor does a later edit
-//!   bring back the removed version that it names.
-//! - An edit of settings, or upgrades that never went live and their rollback, never remove a hotfix.
-//! - A recreated object does not remove a hotfix from a frozen channel.
-//! - Naming a version whose staged rollout a person has started does not skip its steps.
-//!
-//! `tests/sequences` asserts these properties, and that every other history follows the pattern.
+//! The cases in which applying a spec would reverse what a person has done.
 
+use cairn_gossip::BundleRef;
 use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Step};
 
 use super::ledger::{Entry, Ledger, latest_change};
-use super::undo::{Action, NO_HISTORY, Return, is_on_line};
+use super::undo::{NO_HISTORY, is_on_line};
 use super::{Report, is_manual};
 
 impl Ledger {
-    /// Decides the next step, after [`Ledger::learn`].
-    ///
-    /// # Errors
-    /// A tentative report while the agent lacks the history that shows whether there is a release to undo.
-    pub fn action(&self, current: &Channel, history: &[Step]) -> Result<Action, Report> {
-        if let Some(back) = self.rollback_of_attempt(current) {
-            back.check_history(current, history)?;
-            return Ok(back.undo(current, true).unwrap_or(Action::Stay));
-        }
-        let action = self.pattern_action(current, history)?;
-        let remaining = match &action {
-            Action::Undo { change, .. } => Some(change.target.version.as_str()),
-            // An unfinished rollout of the object's own is withdrawn in any case.
-            _ => match &current.rollout {
-                Some(rollout) if self.has_released_desired(current) => {
-                    Some(rollout.from.version.as_str())
-                }
-                _ => current.version.as_deref(),
-            },
+    /// Returns whether Helm has restored a version that was released and then removed, because an upgrade failed.
+    /// That holds for later edits too: it is no refused or failed release, so they have nothing to retry.
+    pub(super) fn restores_removed_version(
+        &self,
+        current: &Channel,
+        history: &[Step],
+    ) -> Result<bool, Report> {
+        let Some(now @ Entry { version: Some(named), .. }) = self.specs.first() else {
+            return Ok(false);
         };
-        let is_held = remaining.is_some_and(|version| self.is_outdated(version, current, history))
-            || self.is_edit_of_held_rollback(current)
-            || self.is_recreated_over_hotfix(current, history)?
-            || self.would_skip_steps(current, history);
-        Ok(match action {
-            Action::Undo { change, .. } if is_held => Action::Undo { change, is_final: true },
-            _ if is_held => Action::Stay,
-            action => action,
-        })
-    }
-
-    /// Returns the current spec as a return, if Helm is known to have restored it after an attempt at a release, and
-    /// applying it would be a release. Helm restores its last successful revision, which may be any earlier one.
-    pub(super) fn rollback_of_attempt(&self, current: &Channel) -> Option<Return<'_>> {
-        self.rollback_at(0, current).filter(|back| self.is_rendered_anew(back.named) == Some(false))
-    }
-
-    /// Returns whether the current spec edits a rollback that released nothing, and whose version was live until it
-    /// was removed. That is no refused or failed release, so there is nothing to retry.
-    fn is_edit_of_held_rollback(&self, current: &Channel) -> bool {
-        let Some(now) = self.specs.first() else { return false };
+        let was_live = self.specs.iter().any(|one| one.has_made_live(named));
         let edits_count = self.specs.iter().skip(1).take_while(|one| one.repeats(now)).count();
-        let back = self.rollback_at(edits_count, current).filter(|_| edits_count > 0);
-        back.is_some_and(|back| self.specs.iter().any(|one| one.has_made_live(back.named)))
-    }
-
-    fn rollback_at(&self, index: usize, current: &Channel) -> Option<Return<'_>> {
-        let [now, earlier @ ..] = self.specs.get(index..)? else { return None };
-        let (named, last) = (now.version.as_deref()?, earlier.first()?);
-        let is_known = now.helm_rollback
-            && last.generation + 1 == now.generation
-            && earlier.iter().any(|one| one.channel == now.channel && one.named() == Some(named));
-        if !is_known || last.channel != now.channel || is_settled(current, named) {
-            return None;
+        if edits_count > 0 && was_live && self.rollback_at(edits_count, current).is_some() {
+            return Ok(true);
         }
-        let attempted = last.version.as_deref()?;
-        // Between two specs of one version, only the last one's own release is undone.
-        let length = if attempted == named { 1 } else { usize::MAX };
-        let left = earlier.iter().take(length).take_while(|one| one.repeats(last)).collect();
-        let back = Return { now, named, left, earlier: Vec::new() };
-        let has_released = back.last_change().is_some_and(|(_, one)| one.kind == Kind::Release);
-        let has_failed = !last.helm_rollback && !last.went_live && !is_settled(current, attempted);
-        (has_released || has_failed).then_some(back)
+        if !now.after_failure || is_on_line(current, named) {
+            return Ok(false);
+        }
+        if !was_live && history.is_empty() && current.generation > 0 {
+            return Err(Report::tentative("Converging", NO_HISTORY));
+        }
+        Ok(was_live || history.iter().any(|step| step.version == *named))
     }
 
-    /// Returns whether the current spec only repeats an earlier one, and a person has chosen `remaining` since.
-    fn is_outdated(&self, remaining: &str, current: &Channel, history: &[Step]) -> bool {
+    /// Returns whether the current spec only repeats an earlier one, and a person has since chosen the version that
+    /// remains. `undone` is that version if the spec undoes a release.
+    pub(super) fn is_outdated(
+        &self,
+        undone: Option<&BundleRef>,
+        current: &Channel,
+        history: &[Step],
+    ) -> bool {
+        // An unfinished rollout of the object's own is withdrawn in any case.
+        let own = current.rollout.as_ref().filter(|_| self.has_released_desired(current));
+        let before = undone.or(own.map(|rollout| &rollout.from)).map(|one| one.version.as_str());
+        let Some(remaining) = before.or(current.version.as_deref()) else { return false };
         let Some(now) = self.specs.first() else { return false };
         let Some(requested) = now.requested() else { return false };
         let steps = if history.is_empty() { &current.chain } else { history };
@@ -118,7 +80,7 @@ impl Ledger {
 
     /// A new object has no record of its predecessor's version. But if only people have released versions after the
     /// named one, then the chart has not moved on.
-    fn is_recreated_over_hotfix(
+    pub(super) fn is_recreated_over_hotfix(
         &self,
         current: &Channel,
         history: &[Step],
@@ -136,7 +98,7 @@ impl Ledger {
     }
 
     /// A spec without steps would complete the running rollout of its version at once.
-    fn would_skip_steps(&self, current: &Channel, history: &[Step]) -> bool {
+    pub(super) fn would_skip_steps(&self, current: &Channel, history: &[Step]) -> bool {
         let Some(now) = self.specs.first().filter(|one| one.version.is_some()) else {
             return false;
         };
@@ -151,12 +113,6 @@ impl Ledger {
         let specs = self.specs.iter().filter(|one| one.requested() == current.version.as_deref());
         specs.flat_map(|one| &one.change).any(|one| one.kind == Kind::Release && !one.replaced)
     }
-}
-
-/// Returns whether `version` is on the line, and not merely on its canaries.
-fn is_settled(current: &Channel, version: &str) -> bool {
-    let is_canary = current.rollout.is_some() && current.version.as_deref() == Some(version);
-    is_on_line(current, version) && !is_canary
 }
 
 /// Returns whether the spec's version has been live since a bridge saw it. Once a spec has written a directive,

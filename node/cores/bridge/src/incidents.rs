@@ -180,7 +180,7 @@ fn status_names_live_version_rollback_command_and_override() {
     incident.apply(&request("3.0.0", 3), 3);
     let current = incident.current();
     let explained =
-        |one: Request| one.explain(report(&current, &status(""), &one.version), &current);
+        |one: Request| one.explain(report((&current, &[]), &status(""), &one.version), &current);
     let message = explained(staged(2)).message;
     for part in [
         "3.0.0 is live",
@@ -227,7 +227,7 @@ fn live_after(script: &str) -> u8 {
                 let mut site = site();
                 site.observe(&request.origin);
                 let mut next = ledger.clone();
-                next.record(&request, "h/p", None);
+                next.record(&request, "h/p", None, None);
                 next.learn(&request.origin, &current, &incident.history);
                 let change = match next.action(&current, &incident.history).unwrap() {
                     Action::Apply => request
@@ -300,7 +300,7 @@ fn a_return_from_another_channel_keeps_a_hotfix() {
     incident.run_command(|_| Ok(Change::to(version(2), ROLLOUT)));
     let mut ledger = Ledger::default();
     for (generation, channel) in [(1, "h/p"), (2, "h/typo"), (3, "h/p")] {
-        ledger.record(&request("1.0.0", generation), channel, None);
+        ledger.record(&request("1.0.0", generation), channel, None, None);
     }
     assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Stay));
 }
@@ -309,7 +309,7 @@ fn a_return_from_another_channel_keeps_a_hotfix() {
 fn ledger_of(specs: [(u8, Option<u32>); 3]) -> Ledger {
     let mut ledger = Ledger::default();
     for (generation, (major, revision)) in (2..).zip(specs) {
-        ledger.record(&request(&version(major).version, generation), "h/p", revision);
+        ledger.record(&request(&version(major).version, generation), "h/p", revision, None);
     }
     ledger
 }
@@ -338,7 +338,7 @@ fn an_approval_is_the_release_of_the_spec_that_waited_for_it() {
         let current = Channel { needs_approval, ..incident.current() };
         ledger.import(3, "h/p", &["3.0.0".to_owned(), "2.0.0".to_owned()]);
         ledger.learn(&staged(3).origin, if has_waited { &before } else { &current }, &[]);
-        ledger.record(&request("2.0.0", 4), "h/p", None);
+        ledger.record(&request("2.0.0", 4), "h/p", None, None);
         assert!(ledger.action(&current, &[]).unwrap_err().is_tentative);
         ledger.learn(&staged(4).origin, &current, &incident.history);
         let action = ledger.action(&current, &incident.history).unwrap();
@@ -362,7 +362,7 @@ fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
     let (back, undo) = (request("9.0.0", 5), Change::to(version(2), WRITER));
     incident.write(&undo, &site().author(&undo, "helm", &back, 0));
     let (current, mut ledger) = (incident.current(), ledger_of([(9, None), (3, None), (3, None)]));
-    ledger.record(&back, "h/p", None);
+    ledger.record(&back, "h/p", None, None);
     ledger.learn(&back.origin, &current, &incident.history);
     let mut fleet = Status { members: Vec::new(), ..status("") };
     for (serves, reason) in [(3, "Converging"), (2, "Superseded")] {
@@ -370,7 +370,7 @@ fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
         (node.generation, node.active_generation) = (3, 3);
         node.active_digest = Some(version(serves).digest);
         let report = ledger.explain(
-            report(&current, &fleet, "9.0.0"),
+            report((&current, &[]), &fleet, "9.0.0"),
             &back,
             (&current, &incident.history),
             &fleet,
@@ -427,9 +427,74 @@ fn the_ledger_keeps_its_stored_form_and_continues_that_of_0_8() {
     let mut older: Ledger = serde_json::from_value(stored).unwrap();
     assert_eq!(older.hidden_version(), None);
     let origin = request("3.0.0", 4).origin;
-    older.record(&Request::new(origin, "3.0.0", Some(("1.0.0", "drops twice"))), "h/p", Some(3));
+    older.record(
+        &Request::new(origin, "3.0.0", Some(("1.0.0", "drops twice"))),
+        "h/p",
+        Some(3),
+        None,
+    );
     assert!(older.hidden_version().is_some());
     assert_eq!(older, ledger);
+}
+
+#[test]
+fn the_ledger_stores_a_failure_and_restarted_revisions() {
+    let mut ledger = Ledger::default();
+    for (generation, (major, revision)) in (1..).zip([(1, 1), (2, 2), (3, 1), (2, 2), (3, 1)]) {
+        ledger.record(&request(&version(major).version, generation), "h/p", Some(revision), None);
+    }
+    let stored: serde_json::Value =
+        serde_json::from_str(include_str!("golden/ledger-0.10.json")).unwrap();
+    assert_eq!(serde_json::to_value(&ledger).unwrap(), stored);
+    assert_eq!(serde_json::from_value::<Ledger>(stored).unwrap(), ledger);
+}
+
+#[test]
+fn a_rollback_that_an_earlier_bridge_has_recorded_releases_its_version_again() {
+    let mut incident = Incident::after([1, 2]);
+    incident.apply(&request("1.0.0", 3), 1);
+    let (current, mut ledger) = (incident.current(), Ledger::default());
+    for (generation, (major, revision)) in (1..).zip([(1, 1), (2, 2), (1, 3), (2, 2)]) {
+        ledger.record(&request(&version(major).version, generation), "h/p", Some(revision), None);
+    }
+    ledger.learn(&request("2.0.0", 4).origin, &current, &incident.history);
+    assert_eq!(ledger.action(&current, &incident.history), Ok(Action::Stay));
+    ledger.specs[0].after_failure = false;
+    assert_eq!(ledger.action(&current, &incident.history), Ok(Action::Apply));
+}
+
+#[test]
+fn only_the_rollout_that_set_the_version_tolerates_failed_hosts() {
+    let mut incident = Incident::after([1]);
+    let reason = |incident: &Incident, failed_count: usize| {
+        let (current, mut fleet) = (incident.current(), status(""));
+        let own = &mut fleet.channels[0];
+        (own.generation, own.active_generation) = (current.generation, current.generation);
+        own.active_digest = current.digest;
+        let fault = r#"{"code":"reload.failed","reason":"it is down"}"#;
+        fleet.members[0].channels = vec![(&*own).into()];
+        fleet.members[0].channels[0].rejected = serde_json::from_str(fault).unwrap();
+        fleet.members = vec![fleet.members[0].clone(); failed_count];
+        let version = current.version.clone().unwrap();
+        let report = report((&current, &incident.history), &fleet, &version);
+        assert!(report.reason == "InSteps" || report.message.contains("two"), "{report:?}");
+        report.reason
+    };
+    let mut tolerant = strategy();
+    tolerant.gates.failing_max = 1;
+    incident.apply(&Request { strategy: Some(Ok(tolerant)), ..staged(2) }, 2);
+    assert_eq!([1, 2].map(|count| reason(&incident, count)), ["InSteps", "Rejected"]);
+    while incident.current().rollout.is_some() {
+        incident.leader_step(RolloutAction::Advance);
+    }
+    for turn in 0..20 {
+        assert_eq!([1, 2].map(|count| reason(&incident, count)), ["Live", "Rejected"]);
+        incident.run_command(|current| command::freeze(current, turn % 2 == 0));
+    }
+    incident.apply(&request("3.0.0", 3), 3);
+    assert_eq!(reason(&incident, 1), "Rejected", "an immediate release");
+    incident.apply(&Request { reason: "back".to_owned(), ..staged(2) }, 2);
+    assert_eq!(reason(&incident, 1), "Rejected", "a rollback");
 }
 
 #[test]
@@ -437,7 +502,7 @@ fn a_move_to_argo_cd_is_no_idle_helm_rollback() {
     let incident = Incident::after([1, 2]);
     let mut ledger = Ledger::default();
     for (major, revision) in [(1, 1), (2, 2), (2, 1)] {
-        ledger.record(&request(&version(major).version, major.into()), "h/p", Some(revision));
+        ledger.record(&request(&version(major).version, major.into()), "h/p", Some(revision), None);
     }
     assert_eq!(ledger.warning(&incident.current(), &incident.history, 0), None);
 }
@@ -450,14 +515,14 @@ fn a_spec_that_would_remove_a_hotfix_gives_the_command_and_warns_if_it_is_a_helm
     let (current, history) = (incident.current(), &incident.history[..]);
     for (specs, warns) in [(&[(1, 2)][..], false), (&[(2, 2), (3, 3), (1, 1)], true)] {
         let (mut ledger, mut last) = (Ledger::default(), request("1.0.0", 1));
-        ledger.record(&last, "h/p", Some(1));
+        ledger.record(&last, "h/p", Some(1), None);
         ledger.learn(&last.origin, &before, history);
         for (generation, (major, revision)) in (2..).zip(specs) {
             last = request(&version(*major).version, generation);
-            ledger.record(&last, "h/p", Some(*revision));
+            ledger.record(&last, "h/p", Some(*revision), None);
             ledger.learn(&last.origin, &current, history);
         }
-        let plain = report(&current, &status(""), "1.0.0");
+        let plain = report((&current, &[]), &status(""), "1.0.0");
         let message = ledger.explain(plain, &last, (&current, history), &status("")).message;
         assert!(
             message.ends_with("`cairn rollout 1.0.0 --channel=h/p --reason TEXT`"),

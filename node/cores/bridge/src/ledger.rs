@@ -28,8 +28,20 @@ pub struct Ledger {
     highest_helm_revision: Option<u32>,
     /// The Helm revision that created the object, unless that is 1.
     first_helm_revision: Option<u32>,
+    /// The spec at which the revisions were last counted from 1 again, as when Flux adopts a release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    helm_restart: Option<Restart>,
     /// Whether Helm's last command was a rollback between two revisions of one version.
     pub(super) idle_helm_rollback: bool,
+}
+
+/// A new revision 1.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Restart {
+    generation: i64,
+    /// `spec.version`.
+    version: String,
 }
 
 /// One generation of the object.
@@ -49,6 +61,9 @@ pub(super) struct Entry {
     pub(super) seen_at: Option<u64>,
     /// Whether `helm rollback` is known to have applied the spec.
     pub(super) helm_rollback: bool,
+    /// Whether Helm has restored the version in place of a spec that was not `Ready`. Edits inherit it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) after_failure: bool,
     /// Whether the spec's own version was fully rolled out.
     pub(super) went_live: bool,
     /// The spec's latest change of the channel's version.
@@ -97,6 +112,10 @@ impl Entry {
         own == theirs && self.requested().is_some()
     }
 
+    pub(super) fn has_released(&self) -> bool {
+        self.change.as_ref().is_some_and(|change| change.kind == Kind::Release)
+    }
+
     pub(super) fn has_made_live(&self, version: &str) -> bool {
         self.went_live && self.version.as_deref() == Some(version)
     }
@@ -123,13 +142,20 @@ impl Ledger {
         }
     }
 
-    /// Records the object's current spec, and the Helm revision in its annotation.
-    pub fn record(&mut self, request: &Request, channel: &str, revision: Option<u32>) {
+    /// Records the object's current spec, and the Helm revision in its annotation. `ready` is the generation that the
+    /// stored status calls `Ready`, if any.
+    pub fn record(
+        &mut self,
+        request: &Request,
+        channel: &str,
+        revision: Option<u32>,
+        ready: Option<i64>,
+    ) {
         let generation = request.origin.generation;
         let version = (!request.is_override).then_some(request.version.as_str());
         // A status from a backup describes another object.
         if self.specs.first().is_some_and(|one| one.generation > generation) {
-            self.specs.clear();
+            (self.specs, self.helm_restart) = Default::default();
         }
         let is_new = self.specs.first().is_none_or(|one| one.generation < generation);
         let has_helm_run = revision != self.helm_revision;
@@ -145,14 +171,29 @@ impl Ledger {
         let is_same = last.is_some_and(|one| one.version.as_deref() == version);
         // The first sync of Argo CD is an upgrade or an edit. If it names an earlier version, it may be outdated.
         let is_earlier = !is_same && self.specs.iter().any(|one| one.named() == version);
-        let is_sync = !is_earlier && self.is_rendered_anew(&request.version) == Some(true);
+        let is_anew = |version| self.is_rendered_anew(generation, version);
+        let is_sync = !is_earlier && is_anew(&request.version) == Some(true);
         let is_rollback = is_rollback && !is_sync;
+
+        // An upgrade and its rollback that no bridge saw leave the number as it was. Argo CD always renders 1.
+        let has_missed = last.is_some_and(|one| one.generation + 1 < generation);
+        let is_restored = is_rollback || (has_missed && !has_helm_run && revision > Some(1));
+        let is_inherited =
+            last.is_some_and(|one| is_same && one.after_failure && !one.has_released());
+        let after_failure = is_inherited || (is_restored && ready != Some(generation - 1));
+
+        let named = request.held_back.as_ref().unwrap_or(&request.version);
+        if has_helm_run && is_anew(named) == Some(true) {
+            self.helm_restart = Some(Restart { generation, version: named.clone() });
+            self.highest_helm_revision = revision;
+        }
         if is_new || has_helm_run {
             self.idle_helm_rollback = is_rollback && is_same;
         }
         if is_new {
             self.add(generation, channel, version);
             self.specs[0].helm_rollback = is_rollback;
+            self.specs[0].after_failure = after_failure && version.is_some();
         }
         if request.is_override && self.specs[0].pin.is_none() {
             self.specs[0].pin = Some(self.pin(request));
@@ -176,11 +217,14 @@ impl Ledger {
         Pin { version, id, held_back, outdated }
     }
 
-    /// Returns whether the annotation says 1, although this object's revision 1 did not name `version`. Argo CD
+    /// Returns whether the annotation of `generation` says 1, although revision 1 did not name `version`. Argo CD
     /// renders that number every time. It is `None` if no bridge saw the object's first spec.
-    pub(super) fn is_rendered_anew(&self, version: &str) -> Option<bool> {
+    pub(super) fn is_rendered_anew(&self, generation: i64, version: &str) -> Option<bool> {
         if self.helm_revision != Some(1) {
             return Some(false);
+        }
+        if let Some(restart) = &self.helm_restart {
+            return Some(restart.generation == generation || restart.version != version);
         }
         match self.specs.last() {
             _ if self.first_helm_revision.is_some() => Some(true),
@@ -250,7 +294,7 @@ impl Ledger {
 }
 
 /// Omits the steps that were written after `current` was read.
-fn up_to<'a>(current: &Channel, history: &'a [Step]) -> &'a [Step] {
+pub(super) fn up_to<'a>(current: &Channel, history: &'a [Step]) -> &'a [Step] {
     &history[history.partition_point(|step| step.generation > current.generation)..]
 }
 

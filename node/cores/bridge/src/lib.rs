@@ -4,11 +4,13 @@
 
 mod approval;
 mod attempt;
+mod decision;
 mod explain;
 mod guards;
 #[cfg(test)]
 mod incidents;
 mod ledger;
+mod progress;
 mod site;
 mod undo;
 mod writer;
@@ -22,16 +24,14 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 
-use cairn_control::blocks_version;
-use cairn_control::command::plan::NO_CONTROLLER_KEY;
-use cairn_control::command::{Change, Goal, Planner, State, breaking, lockout};
-use cairn_control::name_list;
+use cairn_control::command::{Change, Planner, breaking};
 
 pub use self::approval::refusal;
 pub use self::attempt::Attempt;
+pub use self::decision::Action;
 pub use self::ledger::Ledger;
+pub use self::progress::report;
 pub use self::site::Site;
-pub use self::undo::Action;
 pub use self::writer::{Stored, Update, Writer};
 
 /// The writer of a bridge's directives.
@@ -323,76 +323,6 @@ fn quarantine_report(current: &Channel, requested: &str) -> Option<Report> {
     Some(Report::stalled("WentBack", message))
 }
 
-/// Returns the condition for the nodes' progress toward the requested version.
-pub fn report(current: &Channel, status: &Status, requested: &str) -> Report {
-    let (Some(goal), Some(newest)) = (Goal::current(current), current.chain.first()) else {
-        let message = format!(
-            "{} has no version yet; if the fleet has lost its state, publish {requested} again, then delete \
-             and recreate this object",
-            current.channel
-        );
-        return Report { nodes: Some(Nodes::default()), ..Report::waiting("Converging", message) };
-    };
-    let mut tally = goal.tally(status);
-    // Each agent lists itself first, but all bridges must name the same node.
-    tally.nodes.sort_by(|one, other| one.name.cmp(&other.name));
-    tally.down.sort();
-    let all = tally.nodes.len();
-    if goal.version != requested {
-        let Step { generation, reason, actor, writer, .. } =
-            current.latest_change().unwrap_or(newest);
-        let first = if current.frozen { "unfreeze the channel, then " } else { "" };
-        let message = format!(
-            "generation {generation} changed the channel to {}: {reason} ({actor}, {writer}); to release \
-             {requested} again, {first}delete and recreate this object",
-            goal.version
-        );
-        let is_stalled = newest.writer == CONTROLLER
-            && current.withdrawn.as_ref().is_some_and(|one| one.version == requested);
-        let reason = if is_stalled { "WentBack" } else { "Superseded" };
-        let report = quarantine_report(current, requested)
-            .unwrap_or_else(|| Report::stalled(reason, message));
-        return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
-    }
-    let blocker =
-        status.blockers.iter().find(|one| blocks_version(one, &current.channel, requested));
-    let report =
-        match (tally.first_rejection(), tally.pending().into_iter().next(), &current.rollout) {
-            (Some((name, fault)), ..) => Report::stalled(
-                "Rejected",
-                format!("{name} rejected {requested}: {} ({})", fault.reason, fault.code),
-            ),
-            _ if let Some(blocker) = blocker => {
-                Report::stalled("Blocked", format!("{}; {}", blocker.cause, blocker.fix))
-            }
-            (None, Some(behind), _) => Report::waiting("Converging", behind),
-            (None, None, Some(rollout)) if rollout.paused => {
-                let message = format!(
-                    "{}, paused; `cairn rollout promote` advances it",
-                    rollout.step_label()
-                );
-                Report { is_paused: true, ..Report::waiting("InSteps", message) }
-            }
-            (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
-                Report::waiting("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.step_label()))
-            }
-            (None, None, Some(rollout)) => Report::waiting("InSteps", rollout.step_label()),
-            (None, None, None) => {
-                let mut parts =
-                    vec![format!("{requested} is live, generation {}", goal.generation)];
-                let down = (!tally.down.is_empty()).then(|| name_list(&tally.down));
-                parts.extend(down.map(|down| format!("down, to catch up later: {down}")));
-                let stopped = (!tally.stopped.is_empty()).then(|| name_list(&tally.stopped));
-                parts.extend(stopped.map(|names| format!("stopped while games ran: {names}")));
-                parts.extend(lockout::warning(status, &current.channel));
-                Report { ready: "True", ..Report::waiting("Live", parts.join("; ")) }
-            }
-        };
-    let rejected =
-        tally.nodes.iter().filter(|node| matches!(node.state, State::Rejected(_))).count();
-    Report { nodes: Some(Nodes { all, active: tally.active_count(), rejected }), ..report }
-}
-
 #[cfg(test)]
 mod tests {
     use cairn_merkle::Digest;
@@ -453,7 +383,7 @@ mod tests {
         };
         let check =
             |theirs: &str, requested: &str, ready: &str, reason: &str, active: Option<usize>| {
-                let report = report(&current, &status(theirs), requested);
+                let report = report((&current, &[]), &status(theirs), requested);
                 assert_eq!((report.ready, report.reason), (ready, reason), "{report:?}");
                 assert_eq!(report.nodes.map(|nodes| nodes.active), active);
             };
@@ -477,7 +407,7 @@ mod tests {
                 fix: String::new(),
                 version: has_version.then(|| missing.to_owned()),
             });
-            report(&channel(WRITER, "x"), &status, "1.1.0").reason
+            report((&channel(WRITER, "x"), &[]), &status, "1.1.0").reason
         };
         for has_version in [false, true] {
             let reasons = ["1.0.0", "1.1.0"].map(|missing| reason(missing, has_version));

@@ -1,62 +1,28 @@
-//! A return to the preceding spec, as by `helm rollback` or a reverted commit, undoes what the last spec did.
-//!
-//! This is the pattern "A, B, A". The [guards](super::guards) outrank it.
+//! Recognizes a return to an earlier spec, as by `helm rollback` or a reverted commit, and finds what it undoes.
 
-use cairn_control::command::Change;
 use cairn_gossip::BundleRef;
-use cairn_gossip::directive::{Cause, Kind, Reason};
+use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Step};
 
+use super::Report;
 use super::ledger::{Effect, Entry, Ledger, latest_change};
-use super::{Report, Request, WRITER};
 
 pub(super) const NO_HISTORY: &str = "the bridge's agent lacks the channel's history";
-
-/// The next step for an object's current spec.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Action {
-    /// Make the named version live, with [`Request::change`].
-    Apply,
-    /// Roll back the last spec's release. Unless that `is_final`, the named version is released next.
-    Undo { change: Box<Change>, is_final: bool },
-    /// Leave the channel as it is.
-    Stay,
-}
-
-impl Request {
-    /// Returns the request to name in the directive of `action`. Bridges of every release take a request's own
-    /// reason to mean that nothing is left to do.
-    pub fn for_action(&self, action: &Action) -> Request {
-        let Request { version, origin, .. } = self;
-        let reason = match action {
-            Action::Undo { is_final: false, .. } => {
-                Reason { cause: Cause::UndoneFirst(version), origin: origin.clone() }.to_string()
-            }
-            _ => self.reason.clone(),
-        };
-        Request { reason, ..self.clone() }
-    }
-}
 
 /// A spec that names the version of the spec before the last.
 pub(super) struct Return<'a> {
     pub(super) now: &'a Entry,
     pub(super) named: &'a str,
     /// The specs that it leaves, which all name one version. Empty if no bridge saw them, or if that is the named one.
-    pub(super) left: Vec<&'a Entry>,
+    left: Vec<&'a Entry>,
     /// The specs before those.
-    pub(super) earlier: Vec<&'a Entry>,
+    earlier: Vec<&'a Entry>,
+    /// Whether Helm is known to have restored the spec after an attempt at a release.
+    pub(super) follows_attempt: bool,
 }
 
 impl Ledger {
-    /// Like [`Ledger::action`], without the guards. These are the rules of release 0.8, with which tests compare.
-    #[doc(hidden)]
-    pub fn pattern_action(&self, current: &Channel, history: &[Step]) -> Result<Action, Report> {
-        let Some(back) = self.as_return(current) else { return Ok(Action::Apply) };
-        back.check_history(current, history)?;
-        Ok(back.action(current))
-    }
-
+    /// Returns the current spec as a return, if the specs have the pattern "A, B, A".
     pub(super) fn as_return(&self, current: &Channel) -> Option<Return<'_>> {
         // A spec for another channel has changed nothing here, like one that no bridge saw.
         let specs = self.specs.iter().filter(|one| one.channel == current.channel);
@@ -66,12 +32,9 @@ impl Ledger {
         let (named, last) = (now.version.as_deref()?, *left.first()?);
         if last.version == now.version {
             let has_missed = last.generation + 1 < now.generation;
-            return (has_missed || now.helm_rollback).then_some(Return {
-                now,
-                named,
-                left: Vec::new(),
-                earlier: left,
-            });
+            let back =
+                Return { now, named, left: Vec::new(), earlier: left, follows_attempt: false };
+            return (has_missed || now.helm_rollback).then_some(back);
         }
         let earlier =
             left.split_off(left.iter().take_while(|one| one.version == last.version).count());
@@ -80,18 +43,47 @@ impl Ledger {
         let was_missed = now.helm_rollback
             && preceding.generation + 1 < left.last()?.generation
             && !is_on_line(current, named);
-        (preceding.version == now.version || was_missed).then_some(Return {
-            now,
-            named,
-            left,
-            earlier,
-        })
+        let is_return = preceding.version == now.version || was_missed;
+        is_return.then_some(Return { now, named, left, earlier, follows_attempt: false })
+    }
+
+    /// Returns the current spec as a return, if Helm is known to have restored it after an attempt at a release, and
+    /// applying it would be a release. Helm restores its last successful revision, which may be any earlier one.
+    pub(super) fn rollback_of_attempt(&self, current: &Channel) -> Option<Return<'_>> {
+        let back = self.rollback_at(0, current)?;
+        (self.is_rendered_anew(back.now.generation, back.named) == Some(false)).then_some(back)
+    }
+
+    pub(super) fn rollback_at(&self, index: usize, current: &Channel) -> Option<Return<'_>> {
+        let [now, earlier @ ..] = self.specs.get(index..)? else { return None };
+        let (named, last) = (now.version.as_deref()?, earlier.first()?);
+        let is_known = now.helm_rollback
+            && last.generation + 1 == now.generation
+            && earlier.iter().any(|one| one.channel == now.channel && one.named() == Some(named));
+        if !is_known || last.channel != now.channel || is_settled(current, named) {
+            return None;
+        }
+        let attempted = last.version.as_deref()?;
+        // Between two specs of one version, only the last one's own release is undone.
+        let length = if attempted == named { 1 } else { usize::MAX };
+        let left = earlier.iter().take(length).take_while(|one| one.repeats(last)).collect();
+        let back = Return { now, named, left, earlier: Vec::new(), follows_attempt: true };
+        let has_released = back.last_change().is_some_and(|(_, one)| one.kind == Kind::Release);
+        let has_failed = !last.helm_rollback && !last.went_live && !is_settled(current, attempted);
+        (has_released || has_failed).then_some(back)
     }
 }
 
 impl Return<'_> {
-    /// Fails while the history does not show whether there is a release to undo.
-    pub(super) fn check_history(&self, current: &Channel, history: &[Step]) -> Result<(), Report> {
+    /// Returns the version before the last spec's release, if that is still the channel's latest change.
+    ///
+    /// # Errors
+    /// While the history does not show whether there is a release to undo.
+    pub(super) fn undone<'a>(
+        &self,
+        current: &'a Channel,
+        history: &[Step],
+    ) -> Result<Option<&'a BundleRef>, Report> {
         let is_unknown = self.is_left_desired(current)
             && self.last_change().is_none()
             && latest_change(current, history).is_none();
@@ -99,48 +91,26 @@ impl Return<'_> {
         if is_unknown && !is_on_line(current, self.named) {
             return Err(Report::tentative("Converging", NO_HISTORY));
         }
-        Ok(())
+        Ok(self.before_release(current))
     }
 
-    /// Returns the version before the last spec's release, if that is still the channel's latest change.
-    fn undone<'a>(&self, current: &'a Channel) -> Option<&'a BundleRef> {
-        let is_released = self.is_left_desired(current)
-            && self
-                .last_change()
-                .is_some_and(|(_, one)| one.kind == Kind::Release && !one.replaced);
-        current.previous().filter(|_| is_released)
+    fn before_release<'a>(&self, current: &'a Channel) -> Option<&'a BundleRef> {
+        let is_latest = |change: &Effect| change.kind == Kind::Release && !change.replaced;
+        let is_released = self.last_change().is_some_and(|(_, change)| is_latest(change));
+        current.previous().filter(|_| is_released && self.is_left_desired(current))
     }
 
-    pub(super) fn undo(&self, current: &Channel, is_final: bool) -> Option<Action> {
-        let change = Change::to(self.undone(current)?.clone(), WRITER);
-        // Setting `freeze` explicitly allows the change on a frozen channel.
-        let change = Box::new(Change { freeze: Some(current.frozen), ..change });
-        Some(Action::Undo { change, is_final })
-    }
-
-    fn action(&self, current: &Channel) -> Action {
-        let undone = self.undone(current);
-        let remaining = undone.map(|one| one.version.as_str()).or(current.version.as_deref());
-        let is_earlier = is_on_line(current, self.named);
+    /// Returns whether applying the named version removes only what this object has released.
+    pub(super) fn is_plain_rollback(&self, current: &Channel) -> bool {
+        let before = self.before_release(current).map(|one| one.version.as_str());
+        let remaining = before.or(current.version.as_deref());
         // The preceding spec may have been a rollback that no bridge could write in time.
         let last_live = self.earlier.iter().find(|one| one.went_live);
         let is_own = last_live.is_some_and(|one| one.version.as_deref() == remaining);
-        if remaining == Some(self.named) || (is_earlier && is_own) {
-            return Action::Apply;
-        }
-        let is_final = self.now.helm_rollback || is_earlier || is_quarantined(current, self.named);
-        if let Some(undo) = self.undo(current, is_final) {
-            return undo;
-        }
-        let applies = match is_earlier {
-            // Otherwise a rollback would remove nothing but someone else's releases.
-            true => self.left_version().is_some_and(|left| is_on_line(current, left)),
-            false => !self.now.helm_rollback || self.undoes_rollback(),
-        };
-        if applies { Action::Apply } else { Action::Stay }
+        remaining == Some(self.named) || (is_on_line(current, self.named) && is_own)
     }
 
-    fn left_version(&self) -> Option<&str> {
+    pub(super) fn left_version(&self) -> Option<&str> {
         self.left.first()?.version.as_deref()
     }
 
@@ -148,7 +118,7 @@ impl Return<'_> {
         self.left_version().is_some_and(|left| current.version.as_deref() == Some(left))
     }
 
-    pub(super) fn last_change(&self) -> Option<(&Entry, &Effect)> {
+    fn last_change(&self) -> Option<(&Entry, &Effect)> {
         self.left.iter().find_map(|entry| Some((*entry, entry.change.as_ref()?)))
     }
 
@@ -171,6 +141,12 @@ pub(super) fn is_on_line(current: &Channel, version: &str) -> bool {
     line.any(|one| one.version == version) && !is_quarantined(current, version)
 }
 
-fn is_quarantined(current: &Channel, version: &str) -> bool {
+/// Returns whether `version` is on the line, and not merely on its canaries.
+fn is_settled(current: &Channel, version: &str) -> bool {
+    let is_canary = current.rollout.is_some() && current.version.as_deref() == Some(version);
+    is_on_line(current, version) && !is_canary
+}
+
+pub(super) fn is_quarantined(current: &Channel, version: &str) -> bool {
     current.quarantined.iter().any(|one| one.version == version)
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use cairn_gossip::directive::{Kind, Target};
 pub use cairn_gossip::directive::{NO_MATCH_PLAYED, lacks_matches};
+use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -380,6 +381,12 @@ pub struct Step {
     /// In a staged rollout, the step's number and the nodes that it added.
     #[serde(default)]
     pub step: Option<String>,
+    /// In a staged rollout, [`Rollout::failing_max`] unless it is 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failing_max: Option<u16>,
+    /// In a staged rollout, [`Rollout::failing_share`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failing_share: Option<u16>,
     /// The key that signed the directive. Unlike `actor`, the signer cannot choose this.
     pub signer: Option<Signer>,
     /// The key that signed `plan`.
@@ -397,6 +404,13 @@ impl Step {
             Some(planner) => format!("{signer} for {planner}"),
             None => signer.to_string(),
         })
+    }
+
+    /// Returns how many of `nodes` the step's staged rollout allows to fail.
+    pub fn failing_allowed(&self, nodes: usize) -> usize {
+        let by_share =
+            nodes * usize::from(self.failing_share.unwrap_or(0)) / usize::from(FULL_SHARE);
+        by_share.max(self.failing_max.unwrap_or(0).into())
     }
 
     /// Reads verified directives, newest first.
@@ -426,6 +440,7 @@ impl Step {
     fn of(signed: &SignedDirective, directive: Directive, kind: Option<Kind>) -> Step {
         let plan = directive.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
         let delegation = plan.and_then(|plan| plan.delegation).or(directive.delegation);
+        let rollout = directive.rollout.as_ref().map(Rollout::from);
         Step {
             policy: delegation.map(|delegation| Digest::of(&delegation.policy.body)),
             signer: Signer::of(&signed.key),
@@ -444,7 +459,9 @@ impl Step {
             break_glass: directive.break_glass,
             frozen: directive.freeze,
             plan: directive.plan.map(|plan| plan.digest()),
-            step: directive.rollout.map(|rollout| Rollout::from(&rollout).step_label()),
+            failing_max: rollout.as_ref().map(|rollout| rollout.failing_max).filter(|max| *max > 0),
+            failing_share: rollout.as_ref().and_then(|rollout| rollout.failing_share),
+            step: rollout.as_ref().map(Rollout::step_label),
         }
     }
 }

@@ -103,8 +103,28 @@ impl TestEnv {
 
     /// Publishes further versions, and packages their charts.
     pub(super) async fn publish(&self, versions: &[&str]) -> Result<()> {
+        self.publish_from(&small_rules(), versions).await
+    }
+
+    /// Likewise, each with its number in the file `conf/version`.
+    pub(super) async fn publish_with_file(&self, versions: &[&str]) -> Result<()> {
+        let (rules, conf) = (self.fleet.path("with-file/rules"), self.fleet.path("with-file/conf"));
+        [&rules, &conf].into_iter().try_for_each(std::fs::create_dir_all)?;
+        for file in std::fs::read_dir(small_rules())? {
+            let file = file?;
+            std::fs::copy(file.path(), rules.join(file.file_name()))?;
+        }
+        std::fs::write(rules.join("files.rules.hcl"), "files \"conf\" { from = \"../conf\" }\n")?;
+        for version in versions {
+            std::fs::write(conf.join("version"), version)?;
+            self.publish_from(&rules, &[version]).await?;
+        }
+        Ok(())
+    }
+
+    async fn publish_from(&self, rules: &Path, versions: &[&str]) -> Result<()> {
         let [rules, out] =
-            [small_rules(), self.cluster.path("charts")].map(|one| one.display().to_string());
+            [rules, &self.cluster.path("charts")].map(|one| one.display().to_string());
         for version in versions {
             self.fleet.cli(0)?.ok(&["publish", &rules, "--version", version]).await?;
             self.fleet.cli(0)?.ok(&["chart", "package", version, "--out", &out]).await?;

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::slot;
+use cairn_tests::fleet::{CHANNEL, Node, Role};
 
 use super::Helm;
 use super::fixture::{OBJECT, TestEnv, condition};
@@ -155,5 +156,48 @@ async fn helm_never_brings_back_what_on_call_removed() -> Result<()> {
     let expected = [failing, bad, failing_fix, pinned_away, fix].map(|version| [first, version]);
     let versions = env.versions().await?;
     ensure!(versions == [expected.as_flattened(), &[first, hotfix]].concat(), "{versions:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
+async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> Result<()> {
+    let _slot = slot::take();
+    let mut env = TestEnv::start(Helm::Four, true).await?;
+    let [good, bad, fix] = ["2.0.0", "3.0.0", "4.0.0"];
+    let (marker, files) = (env.fleet.path("server-is-down"), env.fleet.path("files"));
+    let settings = [
+        format!("CAIRN_FILES={}", files.display()),
+        format!("CAIRN_ON_ACTIVATE=test ! -e {}", marker.display()),
+    ];
+    let node = Node::new(Role::SeedsOnly, &[CHANNEL]).name("broken");
+    let broken = env.fleet.prepare(node.settings(&[&settings[0], &settings[1]])).await?;
+    env.fleet.start(broken).await?;
+    env.publish_with_file(&[good, bad, fix]).await?;
+    let guarded = [&WAIT[..], &["--rollback-on-failure"]].concat();
+    env.upgrade(good, &WAIT).await?;
+    env.upgrade(bad, &guarded).await?;
+    env.await_live(bad).await?;
+    let is_written = async || {
+        Ok(std::fs::read_to_string(files.join("conf/version")).is_ok_and(|text| text == bad))
+    };
+    env.until("the bad file is written", is_written).await?;
+
+    // The rollback fails on the crashed server, so Helm restores the bad revision.
+    std::fs::write(&marker, "")?;
+    ensure!(env.upgrade(good, &guarded).await.is_err());
+    ensure!(env.status("{.spec.version}").await? == bad);
+    env.expect_stalled("Superseded", "stays on 2.0.0").await?;
+    env.upgrade(bad, &[BAKES]).await?;
+    env.await_handled().await?;
+    let message = env.status("{.status.conditions[0].message}").await?;
+    ensure!(message.contains("goes live only with `cairn rollout 3.0.0"), "{message}");
+
+    let tolerant = "--set=steps={100%},bake=1s,maxFailing=1";
+    env.upgrade(fix, &[&guarded[..], &[tolerant]].concat()).await?;
+    let message = env.status("{.status.conditions[0].message}").await?;
+    ensure!(message.contains("failed within maxFailing: broken"), "{message}");
+    let versions = env.versions().await?;
+    ensure!(versions == [good, bad, good, fix], "{versions:?}");
     Ok(())
 }

@@ -48,8 +48,10 @@ pub(super) fn poll(
         }
         Phase::Reconciling(version) => {
             let (status, view) = (node.status(), node.channel(channel)?);
-            let report = bridge::report(&view, &status, &version);
-            if report.is_stalled {
+            let report = bridge::report((&view, &[]), &status, &version);
+            // An object that is ready except for tolerated hosts names them, and so does not claim what C1 checks.
+            let has_failures = report.nodes.is_some_and(|nodes| nodes.rejected > 0);
+            if report.is_stalled || (report.is_settled() && has_failures) {
                 return Err(failure(&report));
             }
             Goal::current(&view).into_iter().for_each(|goal| count(&goal.tally(&status), entry));

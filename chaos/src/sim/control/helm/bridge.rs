@@ -117,11 +117,16 @@ impl Cluster {
     fn has_work(&mut self, slot: usize) -> Option<bool> {
         let (release, process) = (self.helm.as_mut()?, self.processes[slot].as_mut()?);
         let object = release.object.as_mut()?;
-        let generation = process.truth.directive(CHANNEL).map_or(0, |one| one.generation);
+        let directive = process.truth.directive(CHANNEL);
+        let generation = directive.map_or(0, |one| one.generation);
         let (agent, Bridge { site, task }) = (process.id(), process.bridge.as_mut()?);
         site.observe(&object.request.origin);
         let (request, rendered) = (&object.request, release.revisions.first()?.rendered);
-        release.ledger.record(request, CHANNEL, rendered);
+        release.ledger.record(request, CHANNEL, rendered, release.ready);
+        // This leaves out the nodes' progress, for which every poll would need a status.
+        let directive = directive.filter(|directive| directive.rollout.is_none());
+        let is_ready = directive.is_some_and(|directive| directive.target == object.target);
+        release.ready = is_ready.then_some(request.origin.generation);
         if object.queued_ms.is_none() {
             self.observer.timeline.revisions.last_mut()?.is_seen = true;
         }

@@ -65,6 +65,8 @@ pub(super) struct Release {
     object: Option<Object>,
     /// From the object's status.
     ledger: Ledger,
+    /// From the object's status: the generation that is ready.
+    ready: Option<i64>,
     /// The number of the last revision that Helm rendered.
     rendered_count: u32,
     installs_count: u32,
@@ -81,6 +83,7 @@ impl Release {
             committed: None,
             object: None,
             ledger: Ledger::default(),
+            ready: None,
             rendered_count: 0,
             installs_count: 0,
             has_incidents: false,
@@ -94,7 +97,7 @@ impl Release {
     /// Adds a revision, or uninstalls. An unchanged spec keeps the object's generation.
     fn apply(&mut self, spec: Option<Spec>) {
         let Some(spec) = spec else {
-            (self.object, self.revisions, self.ledger) = Default::default();
+            (self.object, self.revisions, self.ledger, self.ready) = Default::default();
             return;
         };
         if self.revisions.first() != Some(&spec) {

@@ -168,7 +168,10 @@ impl RulesetRelease {
         let recent = &status.recent_versions;
         let recent = if recent.is_empty() { status.desired.as_slice() } else { recent };
         ledger.import(status.observed_generation.unwrap_or(0), &spec.channel, recent);
-        ledger.record(&self.request(spec, None), &spec.channel, self.helm_revision());
+        let ready =
+            status.conditions.iter().find(|one| one.kind == "Ready" && one.status == "True");
+        let ready = ready.and_then(|ready| ready.observed_generation);
+        ledger.record(&self.request(spec, None), &spec.channel, self.helm_revision(), ready);
         ledger
     }
 

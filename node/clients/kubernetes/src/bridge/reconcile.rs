@@ -149,7 +149,8 @@ impl Reconciliation {
             request
                 .explain(ledger.explain(report, &request, (&current, history), &status), &current)
         };
-        let progress = explain(report(&current, &status, spec.desired_version()), &self.history);
+        let progress = report((&current, &self.history), &status, spec.desired_version());
+        let progress = explain(progress, &self.history);
         if !is_due {
             return Ok(progress);
         }

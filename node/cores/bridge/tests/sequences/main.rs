@@ -1,8 +1,8 @@
 //! Runs the bridge's core on every short sequence of steps. It must have the [properties], and may differ from the
-//! rules of release 0.8 only where those violate one.
+//! [rules of 0.9.0](released) only after a Helm rollback of a spec that was not ready, or after restarted revisions.
 
-mod model;
 mod properties;
+mod released;
 mod system;
 mod world;
 
@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 
 use properties::Property;
+use system::Rules;
 use world::World;
 
 /// The result of a version's release.
@@ -53,15 +54,20 @@ enum Step {
     Adopt,
     /// `cairn rollback`.
     Rollback,
-    /// A person releases the chart's version. Only single tests take this step.
+    /// A person releases the chart's version.
     ReleaseByHand,
+    /// An upgrade to the chart of the preceding live version. One host cannot reload, so it never becomes ready.
+    Downgrade,
+    /// The same, with `--rollback-on-failure`.
+    GuardedDowngrade,
+    /// Flux adopts the object, and counts revisions from 1.
+    MoveToFlux,
 }
 
 use Fate::*;
 use Step::*;
 
-/// The steps that the [model] knows.
-const MODELLED: [Step; 11] = [
+const STEPS: [Step; 25] = [
     Upgrade(Good),
     Upgrade(FailsCanary),
     Upgrade(Unfinished),
@@ -73,9 +79,6 @@ const MODELLED: [Step; 11] = [
     HelmRollback,
     GitRevert,
     Restart,
-];
-
-const OTHERS: [Step; 10] = [
     Guarded(FailsCanary),
     Guarded(Unfinished),
     Guarded(Refused),
@@ -86,6 +89,10 @@ const OTHERS: [Step; 10] = [
     StagedHotfix,
     Adopt,
     Rollback,
+    ReleaseByHand,
+    Downgrade,
+    GuardedDowngrade,
+    MoveToFlux,
 ];
 
 /// The object in the API server.
@@ -97,6 +104,8 @@ struct Object {
     version: Version,
     values: Values,
     overriding: Option<u8>,
+    /// Whether a host keeps it from becoming ready.
+    is_stuck: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -112,8 +121,6 @@ struct Outcome {
     /// Every version that the channel has named, in order, and whether it began on canaries.
     changes: Vec<(u8, bool)>,
     live: u8,
-    is_frozen: bool,
-    has_warning: bool,
 }
 
 /// What a search has covered.
@@ -122,13 +129,13 @@ struct Coverage {
     sequences_count: usize,
     /// The sequences that end in a Helm rollback which no bridge can tell from an upgrade.
     excused_count: usize,
-    violated_by_0_8: BTreeSet<Property>,
+    violated_by_baseline: BTreeSet<Property>,
 }
 
 /// Checks every continuation of up to `length` steps.
 fn explore(world: &World, length: usize, coverage: &mut Coverage) {
-    coverage.violated_by_0_8.extend(world.violated_by_0_8);
-    let steps = MODELLED.iter().chain(&OTHERS).filter(|_| length > 0);
+    coverage.violated_by_baseline.extend(world.violated_by_baseline);
+    let steps = STEPS.iter().filter(|_| length > 0);
     for next in steps.filter_map(|step| world.after(*step)) {
         coverage.sequences_count += 1;
         coverage.excused_count += usize::from(next.is_excused());
@@ -138,7 +145,7 @@ fn explore(world: &World, length: usize, coverage: &mut Coverage) {
 
 fn check_all(length: usize, count_min: usize, excused_max: usize) -> Coverage {
     let mut coverage = Coverage::default();
-    explore(&World::new(), length, &mut coverage);
+    explore(&World::new(Rules::Of0_9), length, &mut coverage);
     let Coverage { sequences_count, excused_count, .. } = coverage;
     // Unlike `eprintln!`, this is not captured when the test passes.
     let summary =
@@ -156,11 +163,12 @@ fn every_sequence_of_three_steps_has_the_properties() {
 #[test]
 #[ignore = "slow: a hundred thousand sequences"]
 fn every_sequence_of_four_steps_has_the_properties() {
-    assert_eq!(check_all(4, 90_000, 5).violated_by_0_8, Property::ALL.into());
+    let coverage = check_all(4, 120_000, 6);
+    assert_eq!(coverage.violated_by_baseline, [Property::StaysRolledBack].into());
 }
 
 #[test]
-#[ignore = "long: two million sequences"]
+#[ignore = "long: three million sequences"]
 fn every_sequence_of_five_steps_has_the_properties() {
     check_all(5, 1_500_000, 138);
 }
@@ -191,17 +199,48 @@ fn the_rules_of_0_8_fail_in_these_incidents_and_no_later_step_repeats_that() {
         (&[StagedHotfix, Adopt], Property::KeepsSteps, 1),
     ];
     for (steps, property, live) in incidents {
+        let world = World::new(Rules::Of0_8).after_each(steps);
+        assert_eq!((world.violated_by_baseline, world.live()), (Some(property), live), "{steps:?}");
+        explore(&World::after_all(steps), 2, &mut Coverage::default());
+    }
+}
+
+#[test]
+fn the_rules_of_0_9_bring_back_what_a_failed_downgrade_has_removed() {
+    let incidents: [&[Step]; 4] = [
+        &[Upgrade(Good), GuardedDowngrade],
+        &[Upgrade(Good), Freeze, GuardedDowngrade, Freeze],
+        &[Upgrade(Good), Upgrade(Good), Downgrade, GuardedDowngrade],
+        &[Upgrade(Good), MoveToFlux, GuardedDowngrade],
+    ];
+    for steps in incidents {
         let world = World::after_all(steps);
-        assert_eq!((world.violated_by_0_8, world.live()), (Some(property), live), "{steps:?}");
+        assert_eq!(world.violated_by_baseline, Some(Property::StaysRolledBack), "{steps:?}");
+        // More edits than the ledger has entries.
+        assert_eq!(world.after_each(&[Edit; 12]).live(), 1, "{steps:?}");
         explore(&world, 2, &mut Coverage::default());
     }
 }
 
 #[test]
+fn a_helm_rollback_of_a_ready_rollback_releases_the_version_again() {
+    assert_eq!(World::after_all(&[Upgrade(Good), GitRevert, HelmRollback]).live(), 2);
+    assert_eq!(World::after_all(&[Upgrade(Good), Downgrade, Rerun, HelmRollback]).live(), 1);
+}
+
+#[test]
+fn upgrades_after_restarted_revisions_are_no_rollbacks_but_rollbacks_are() {
+    let before = [Upgrade(Good), Rerun, Rerun, Rerun, Rerun, MoveToFlux];
+    let adopted = World::after_all(&before);
+    let refused = adopted.after_each(&[Freeze, Upgrade(Good), GitRevert, Freeze]);
+    assert_eq!((refused.live(), refused.after_each(&[GitRevert]).live()), (2, 9));
+    assert_eq!(adopted.after_each(&[Upgrade(Good), HelmRollback]).live(), 2);
+}
+
+#[test]
 fn an_edit_does_not_bring_back_the_removed_version_that_helm_has_restored() {
     let incident = [Upgrade(FailsCanary), Upgrade(Good), HelmRollback, Guarded(FailsCanary)];
-    let steps = incident.iter().chain(&[Edit, Edit]);
-    assert_eq!(steps.fold(World::new(), |world, step| world.after(*step).unwrap()).live(), 1);
+    assert_eq!(World::after_all(&incident).after_each(&[Edit, Edit]).live(), 1);
 }
 
 #[test]

@@ -15,14 +15,17 @@ pub(crate) enum Property {
     ShowsHiddenVersion,
     /// Naming a hotfix does not end its staged rollout.
     KeepsSteps,
+    /// Nothing that Helm does by itself brings back a version that was rolled back. Nor does a later edit.
+    StaysRolledBack,
 }
 
 impl Property {
-    pub(crate) const ALL: [Property; 4] = [
+    const ALL: [Property; 5] = [
         Property::ReleasesNothing,
         Property::KeepsHotfix,
         Property::ShowsHiddenVersion,
         Property::KeepsSteps,
+        Property::StaysRolledBack,
     ];
 }
 
@@ -32,7 +35,15 @@ pub(crate) enum Origin {
     Creation,
     Upgrade,
     HelmRollback,
+    /// The rollback that Helm or Flux makes by itself, after a failed upgrade.
+    Remediation,
     Patch,
+}
+
+impl Origin {
+    fn is_rollback(self) -> bool {
+        matches!(self, Origin::HelmRollback | Origin::Remediation)
+    }
 }
 
 /// A spec that the bridge has seen, and the channel at that time.
@@ -80,6 +91,10 @@ pub(crate) struct Witness {
     /// `None` if the bridge has missed a spec that decides it.
     is_hidden: Option<bool>,
     last: Option<Object>,
+    /// The number of changes of the channel when Helm restored the current version by itself.
+    remediated_at: Option<usize>,
+    /// Whether the revisions are counted from 1 again, until the bridge sees one.
+    pub(crate) has_restarted: bool,
     /// Whether the last step is excused from [`Property::ReleasesNothing`]: a Helm rollback after an attempt at a
     /// release, which looks exactly like an upgrade.
     pub(crate) is_excused: bool,
@@ -92,11 +107,17 @@ impl Witness {
 
     pub(crate) fn on_person(&mut self, hotfix: Option<u8>) {
         self.manual.push(hotfix);
-        self.expected = Expected::default();
+        (self.expected, self.remediated_at) = Default::default();
     }
 
-    pub(crate) fn on_spec(&mut self, object: Object, origin: Origin) {
+    pub(crate) fn on_spec(&mut self, object: Object, origin: Origin, system: &System) {
         let last = self.last.replace(object);
+        let is_edit =
+            origin == Origin::Upgrade && last.is_some_and(|last| last.version == object.version);
+        self.remediated_at = match origin {
+            Origin::Remediation => Some(system.changes_count()),
+            _ => self.remediated_at.filter(|_| is_edit),
+        };
         self.is_hidden = match (object.overriding, last) {
             (None, _) | (_, None) => Some(false),
             _ if self.unseen.is_some() => None,
@@ -113,6 +134,7 @@ impl Witness {
         self.seen.retain(|one| one.object.uid == object.uid);
         // With a higher number, the object is the same as after an upgrade.
         let has_returned = !self.seen.is_empty() && object.revision <= self.revision_max;
+        let has_returned = !std::mem::take(&mut self.has_restarted) && has_returned;
         if !has_returned {
             self.revision_max = object.revision;
         }
@@ -126,7 +148,7 @@ impl Witness {
             was_on_line: system.is_on_line(requested),
             went_live: false,
         };
-        let is_rollback = origin == Origin::HelmRollback && has_helm_run;
+        let is_rollback = origin.is_rollback() && has_helm_run;
         let was_live = |one: &Seen| one.went_live && one.object.version == object.version;
         let edits_held_rollback = self.expected.releases_nothing.is_some_and(|one| one.is_some())
             && self.seen.last().is_some_and(|last| last.repeats(&now))
@@ -159,8 +181,7 @@ impl Witness {
         // The rollback of an edit undoes only what the edit did.
         let first = if last.repeats(now) { last } else { run.last()? };
         let release = system.release_since(first.changes_count, last.object.version.0);
-        let has_failed =
-            last.origin != Origin::HelmRollback && !last.was_on_line && !last.went_live;
+        let has_failed = !last.origin.is_rollback() && !last.was_on_line && !last.went_live;
         (release.is_some() || has_failed).then_some(())?;
         let is_latest = release.is_some_and(|index| index + 1 == system.changes_count());
         let remaining = if is_latest { system.previous()? } else { system.desired() };
@@ -197,6 +218,11 @@ impl Witness {
         let is_hidden = self.is_hidden.map(|is_hidden| {
             is_hidden && now.object.overriding.is_some_and(|one| one != now.object.version.0)
         });
+        let has_brought_back = |count: usize| {
+            let changes = Vec::from_iter(system.outcome().changes.iter().map(|change| change.0));
+            let (before, since) = changes.split_at(count.min(changes.len()));
+            rolled_back(before).iter().any(|version| since.contains(version))
+        };
         let violations = [
             releases_nothing.is_some_and(|remaining| {
                 has_released || remaining.is_some_and(|version| version != system.desired())
@@ -204,7 +230,21 @@ impl Witness {
             kept.is_some_and(|version| has_released || version != system.desired()),
             is_hidden.is_some_and(|is_hidden| is_hidden != system.reports_hidden_version()),
             keeps_steps && system.manual_canary().is_none(),
+            self.remediated_at.is_some_and(has_brought_back),
         ];
         Property::ALL.into_iter().zip(violations).find(|(_, is)| *is).map(|(property, _)| property)
     }
+}
+
+/// Returns the versions that the hosts have left for an earlier one, and have not had since.
+fn rolled_back(versions: &[u8]) -> Vec<u8> {
+    let (mut line, mut left) = (Vec::new(), Vec::new());
+    for version in versions {
+        left.retain(|other| other != version);
+        match line.iter().position(|other| other == version) {
+            Some(index) => left.extend(line.drain(index + 1..)),
+            None => line.push(*version),
+        }
+    }
+    left
 }

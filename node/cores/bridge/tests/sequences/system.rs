@@ -11,12 +11,18 @@ use cairn_gossip::rollout::RolloutAction;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{Fate, Object, Outcome, Values, Version};
+use super::{Fate, Object, Outcome, Values, Version, released};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Rules {
+    Current,
+    Of0_9,
+    Of0_8,
+}
 
 #[derive(Clone)]
 pub(crate) struct System {
-    /// Without them, this is a bridge of release 0.8.
-    has_guards: bool,
+    pub(crate) rules: Rules,
     record: Option<ChannelRecord>,
     current: Rc<Channel>,
     history: Vec<Step>,
@@ -25,17 +31,21 @@ pub(crate) struct System {
     /// The object's status: its ledger, its uid and generation, and the time since which that is queued.
     ledger: Ledger,
     observed: ((u8, i64), Option<u64>),
+    /// The ledger with the rules of an earlier release.
+    released: released::Ledger,
+    /// The generation that the status calls ready.
+    ready: Option<i64>,
     /// The bridge's memory.
     attempt: Option<Attempt>,
 }
 
 impl System {
-    pub(crate) fn new(has_guards: bool) -> System {
+    pub(crate) fn new(rules: Rules) -> System {
         let fleet = r#"{"node":"a","name":"one","uptime_ms":60000,"members":[],
             "channels":[{"channel":"hunt/prod","generation":0,"active_generation":0,"progress":"active"}],
             "coordinator":{"reachable":true}}"#;
         System {
-            has_guards,
+            rules,
             record: None,
             current: Rc::new(fixture::History::default().current()),
             history: Vec::new(),
@@ -43,6 +53,8 @@ impl System {
             time_ms: 0,
             ledger: Ledger::default(),
             observed: ((0, 0), None),
+            released: released::Ledger::default(),
+            ready: None,
             attempt: None,
         }
     }
@@ -51,8 +63,6 @@ impl System {
         Outcome {
             changes: self.changes().map(|one| (one.digest.0[0], one.step.is_some())).collect(),
             live: self.current.stable_versions().first().map_or(0, |one| one.digest.0[0]),
-            is_frozen: self.current.frozen,
-            has_warning: self.warning().is_some(),
         }
     }
 
@@ -60,12 +70,16 @@ impl System {
         self.history.iter().rev().filter(|one| one.kind != Some(Kind::Continuation))
     }
 
-    fn warning(&self) -> Option<String> {
-        self.ledger.warning(&self.current, &self.history, self.time_ms)
+    pub(crate) fn reports_hidden_version(&self) -> bool {
+        if self.rules != Rules::Current {
+            return self.released.has_hidden_version();
+        }
+        let warning = self.ledger.warning(&self.current, &self.history, self.time_ms);
+        warning.is_some_and(|warning| warning.starts_with("VersionHidden"))
     }
 
-    pub(crate) fn reports_hidden_version(&self) -> bool {
-        self.warning().is_some_and(|warning| warning.starts_with("VersionHidden"))
+    fn is_quarantined(&self, version: u8) -> bool {
+        self.current.quarantined.iter().any(|one| one.digest.0[0] == version)
     }
 
     pub(crate) fn changes_count(&self) -> usize {
@@ -99,9 +113,8 @@ impl System {
 
     /// Returns whether `version` is fully rolled out, or a rollback can return to it.
     pub(crate) fn is_on_line(&self, version: u8) -> bool {
-        let is_quarantined = self.current.quarantined.iter().any(|one| one.digest.0[0] == version);
         let is_earlier = self.current.line().iter().any(|one| one.digest.0[0] == version);
-        self.is_ready(version) || is_earlier && !is_quarantined
+        self.is_ready(version) || is_earlier && !self.is_quarantined(version)
     }
 
     /// Returns the versions that a rollback to `version` removes.
@@ -141,7 +154,7 @@ impl System {
 
     /// Runs the bridge and the leader until neither has anything to write.
     pub(crate) fn reconcile(&mut self, object: Object) {
-        let Object { uid, generation, revision, version, values, overriding } = object;
+        let Object { uid, generation, revision, version, values, overriding, is_stuck } = object;
         let strategy = match (values, version.1) {
             (Values::Immediate, _) => None,
             (Values::Staged(0), Fate::Refused) => Some(Err(Report::stalled("Refused", ""))),
@@ -153,14 +166,16 @@ impl System {
         let request = Request { strategy, ..Request::new(origin, &version.0.to_string(), pinned) };
         let version = overriding.map_or(version, |number| Version(number, Fate::Good));
         if self.observed.0.0 != uid {
-            self.ledger = Ledger::default();
+            (self.ledger, self.released, self.ready) = Default::default();
         }
-        self.ledger.record(&request, &self.current.channel, Some(revision));
-        if overriding.is_some() && !self.has_guards {
-            // Release 0.8 records nothing about an override.
-            let mut status = serde_json::to_value(&self.ledger).unwrap();
-            status["specs"][0]["override"].take();
-            self.ledger = serde_json::from_value(status).unwrap();
+        match self.rules {
+            Rules::Current => {
+                self.ledger.record(&request, &self.current.channel, Some(revision), self.ready)
+            }
+            _ => self.released.record(&request, &self.current.channel, Some(revision)),
+        }
+        if self.rules == Rules::Of0_8 {
+            self.released.forget_override();
         }
         if self.observed.0 != (uid, generation) {
             (self.observed, self.attempt) = (((uid, generation), Some(self.time_ms)), None);
@@ -177,6 +192,7 @@ impl System {
         });
         assert!(is_settled, "the bridge keeps writing");
         (self.observed.1, self.attempt) = (attempt.queued_ms(), Some(attempt));
+        self.ready = (self.is_ready(version.0) && !is_stuck).then_some(generation);
     }
 
     /// Returns `None` if nothing was written.
@@ -188,10 +204,17 @@ impl System {
         Version(number, fate): Version,
     ) -> Option<()> {
         let (current, fleet) = (self.current.clone(), self.fleet.clone());
-        self.ledger.learn(&request.origin, &current, &self.history);
+        match self.rules {
+            Rules::Current => self.ledger.learn(&request.origin, &current, &self.history),
+            _ => self.released.learn(&request.origin, &current, &self.history),
+        }
         attempt.is_due(request, site, &current, &fleet, self.time_ms).unwrap().then_some(())?;
-        let decide = if self.has_guards { Ledger::action } else { Ledger::pattern_action };
-        let action = decide(&self.ledger, &current, &self.history).unwrap();
+        let action = match self.rules {
+            Rules::Current => self.ledger.action(&current, &self.history),
+            Rules::Of0_9 => self.released.action(&current, &self.history),
+            Rules::Of0_8 => self.released.pattern_action(&current, &self.history),
+        };
+        let action = action.unwrap();
         let request = &request.for_action(&action);
         let change = match action {
             Action::Undo { change, .. } => {

@@ -1,9 +1,8 @@
 //! Helm, Git, the API server and the people around a bridge.
 
-use super::model::Model;
 use super::properties::{Origin, Property, Witness};
-use super::system::System;
-use super::{Fate, MODELLED, Object, Step, Values, Version};
+use super::system::{Rules, System};
+use super::{Fate, Object, Outcome, Step, Values, Version};
 
 /// A revision that Helm has stored.
 #[derive(Clone, Copy)]
@@ -27,15 +26,18 @@ pub(crate) struct World {
     downtime: u8,
     system: System,
     witness: Witness,
-    /// A bridge with the rules of 0.8, and their model, for as long as they can follow.
-    released: Option<System>,
-    model: Option<Model>,
-    /// The last property that those rules have violated.
-    pub(crate) violated_by_0_8: Option<Property>,
+    /// Whether the object's status says that it is ready.
+    is_ready: bool,
+    /// Whether Helm has restored the chart's version in place of a spec that was not ready.
+    is_after_failure: bool,
+    /// A bridge with the rules of an earlier release, until it differs.
+    baseline: Option<System>,
+    /// The last property that it has violated.
+    pub(crate) violated_by_baseline: Option<Property>,
 }
 
 impl World {
-    pub(crate) fn new() -> World {
+    pub(crate) fn new(baseline: Rules) -> World {
         let (version, values) = (Version(1, Fate::Good), Values::Staged(0));
         let mut world = World {
             steps: Vec::new(),
@@ -46,24 +48,30 @@ impl World {
                 version,
                 values,
                 overriding: None,
+                is_stuck: false,
             },
             revisions: Vec::new(),
             commits: Vec::new(),
             has_argo: false,
             downtime: 0,
-            system: System::new(true),
+            system: System::new(Rules::Current),
             witness: Witness::default(),
-            released: Some(System::new(false)),
-            model: Some(Model::default()),
-            violated_by_0_8: None,
+            is_ready: false,
+            is_after_failure: false,
+            baseline: Some(System::new(baseline)),
+            violated_by_baseline: None,
         };
-        world.witness.on_spec(world.object, Origin::Creation);
+        world.witness.on_spec(world.object, Origin::Creation, &world.system);
         world.commit((version, values));
         world
     }
 
     pub(crate) fn after_all(steps: &[Step]) -> World {
-        steps.iter().fold(World::new(), |world, step| world.after(*step).unwrap())
+        World::new(Rules::Of0_9).after_each(steps)
+    }
+
+    pub(crate) fn after_each(&self, steps: &[Step]) -> World {
+        steps.iter().fold(self.clone(), |world, step| world.after(*step).unwrap())
     }
 
     pub(crate) fn is_rolling_out(&self) -> bool {
@@ -83,19 +91,36 @@ impl World {
         let (mut next, number) = (self.clone(), self.steps.len() as u8 + 2);
         next.steps.push(step);
         next.witness.is_excused = false;
-        next.model.take_if(|_| !MODELLED.contains(&step));
         let Object { version, values, overriding, .. } = self.object;
         let is_frozen = self.system.is_frozen();
         match step {
-            Step::HelmRollback | Step::Guarded(_) | Step::MoveToArgo if self.has_argo => {
+            Step::HelmRollback
+            | Step::Guarded(_)
+            | Step::GuardedDowngrade
+            | Step::MoveToArgo
+            | Step::MoveToFlux
+                if self.has_argo =>
+            {
                 return None;
             }
             Step::Upgrade(fate) => next.commit((Version(number, fate), Values::Staged(0))),
             Step::Guarded(fate) => {
                 next.commit((Version(number, fate), Values::Staged(0)));
-                if !next.revisions.last()?.is_successful {
-                    next.roll_back(*next.revisions.iter().rfind(|one| one.is_successful)?);
+                next.roll_back_on_failure()?;
+            }
+            Step::Downgrade | Step::GuardedDowngrade => {
+                let older = self.system.previous().filter(|older| *older != version.0)?;
+                let chart = (Version(older, Fate::Good), Values::Staged(0));
+                next.commits.push(chart);
+                next.apply(chart, next.next_revision(), Origin::Upgrade, true);
+                if step == Step::GuardedDowngrade {
+                    next.roll_back_on_failure()?;
                 }
+            }
+            Step::MoveToFlux => {
+                next.revisions.clear();
+                next.witness.has_restarted = true;
+                next.upgrade(*self.commits.last()?);
             }
             Step::Edit => {
                 let Values::Staged(edits) = values else { return None };
@@ -108,7 +133,9 @@ impl World {
             }
             Step::GitRevert => next.commit(*self.commits.iter().nth_back(1)?),
             Step::Rerun => next.upgrade(*self.commits.last()?),
-            Step::HelmRollback => next.roll_back(*self.revisions.iter().nth_back(1)?),
+            Step::HelmRollback => {
+                next.roll_back(*self.revisions.iter().nth_back(1)?, Origin::HelmRollback)
+            }
             Step::Override => {
                 let overriding = match overriding {
                     Some(_) => None,
@@ -126,7 +153,6 @@ impl World {
             Step::MoveToArgo => next.has_argo = true,
             Step::Hotfix | Step::StagedHotfix if is_frozen => return None,
             Step::Hotfix | Step::StagedHotfix => {
-                next.model.iter_mut().for_each(|model| model.hotfix(number));
                 next.each_system(|system| system.hotfix(number, step == Step::StagedHotfix));
                 next.witness.on_person(Some(number));
             }
@@ -136,12 +162,16 @@ impl World {
                 next.witness.on_person(None);
             }
             Step::ReleaseByHand => {
+                if is_frozen || version.1 == Fate::Unpublished || self.system.is_ready(version.0) {
+                    return None;
+                }
                 next.each_system(|system| system.hotfix(version.0, false));
                 next.witness.on_person(Some(version.0));
+                // The spec's version has gone live, also if no bridge runs.
+                next.witness.on_reconciled(&next.system);
                 next.reconcile();
             }
             Step::Freeze => {
-                next.model.iter_mut().for_each(Model::toggle_freeze);
                 next.each_system(System::toggle_freeze);
             }
             Step::Restart => {
@@ -156,7 +186,7 @@ impl World {
     }
 
     fn each_system(&mut self, action: impl Fn(&mut System)) {
-        self.released.iter_mut().chain([&mut self.system]).for_each(action);
+        self.baseline.iter_mut().chain([&mut self.system]).for_each(action);
     }
 
     fn commit(&mut self, chart: (Version, Values)) {
@@ -164,21 +194,36 @@ impl World {
         self.upgrade(chart);
     }
 
-    fn upgrade(&mut self, chart: (Version, Values)) {
-        let rendered = if self.has_argo { 1 } else { self.revisions.len() as u32 + 1 };
-        self.apply(chart, rendered, Origin::Upgrade);
+    fn next_revision(&self) -> u32 {
+        if self.has_argo { 1 } else { self.revisions.len() as u32 + 1 }
     }
 
-    fn roll_back(&mut self, to: Revision) {
-        self.apply(to.chart, to.rendered, Origin::HelmRollback);
+    fn upgrade(&mut self, chart: (Version, Values)) {
+        self.apply(chart, self.next_revision(), Origin::Upgrade, false);
+    }
+
+    /// Returns `None` if Helm has no successful revision.
+    fn roll_back_on_failure(&mut self) -> Option<()> {
+        if !self.revisions.last()?.is_successful {
+            let last_good = *self.revisions.iter().rfind(|one| one.is_successful)?;
+            self.roll_back(last_good, Origin::Remediation);
+        }
+        Some(())
+    }
+
+    fn roll_back(&mut self, to: Revision, origin: Origin) {
+        self.apply(to.chart, to.rendered, origin, false);
     }
 
     /// Helm and Argo CD keep the override.
-    fn apply(&mut self, chart: (Version, Values), rendered: u32, origin: Origin) {
+    fn apply(&mut self, chart: (Version, Values), rendered: u32, origin: Origin, is_stuck: bool) {
         let (version, values) = chart;
-        self.store(Object { version, values, revision: rendered, ..self.object }, origin);
-        let requested = self.object.overriding.unwrap_or(version.0);
-        let is_successful = self.downtime == 0 && self.system.is_ready(requested);
+        self.is_after_failure &= version == self.object.version;
+        // The first sync of Argo CD returns to revision 1, like a rollback.
+        let returns = origin != Origin::Upgrade || rendered < self.object.revision;
+        self.is_after_failure |= returns && !self.is_ready;
+        self.store(Object { version, values, revision: rendered, is_stuck, ..self.object }, origin);
+        let is_successful = self.downtime == 0 && self.is_ready;
         self.revisions.push(Revision { chart, rendered, is_successful });
     }
 
@@ -188,7 +233,8 @@ impl World {
         self.downtime = self.downtime.saturating_sub(1);
         if spec(old) != spec(new) {
             self.object.generation = if old.uid == new.uid { old.generation + 1 } else { 1 };
-            self.witness.on_spec(self.object, origin);
+            self.is_ready = false;
+            self.witness.on_spec(self.object, origin, &self.system);
         }
         self.reconcile();
     }
@@ -204,22 +250,22 @@ impl World {
         assert_eq!(self.witness.violation(&self.system), None, "after {steps:?}");
         self.witness.on_reconciled(&self.system);
 
-        let Some(released) = &self.released else { return };
-        let (ours, theirs) = (self.system.outcome(), released.outcome());
-        let violation = self.witness.violation(released);
-        self.violated_by_0_8 = violation.or(self.violated_by_0_8);
-        if let Some(model) = &mut self.model {
-            model.reconcile(object);
-            let expected = model.outcome();
-            assert_eq!(theirs.changes, expected.changes, "0.8's rules, after {steps:?}");
-            assert!(
-                violation.is_some() || ours == expected,
-                "after {steps:?}: {ours:?} {expected:?}"
-            );
-        }
-        if (&ours.changes, ours.live) != (&theirs.changes, theirs.live) {
-            assert!(violation.is_some(), "after {steps:?}: {ours:?}, but on 0.8 {theirs:?}");
-            (self.released, self.model) = (None, None);
+        let requested = object.overriding.unwrap_or(object.version.0);
+        self.is_ready = self.system.is_ready(requested) && !object.is_stuck;
+
+        let Some(baseline) = &self.baseline else { return };
+        let (ours, theirs) = (self.system.outcome(), baseline.outcome());
+        let violation = self.witness.violation(baseline);
+        self.violated_by_baseline = violation.or(self.violated_by_baseline);
+        if ours != theirs {
+            let releases_count = |outcome: &Outcome| {
+                outcome.changes.iter().filter(|(version, _)| *version == object.version.0).count()
+            };
+            let is_held = self.is_after_failure && releases_count(&ours) < releases_count(&theirs);
+            let is_fixed = baseline.rules == Rules::Of0_8 && violation.is_some();
+            let may_differ = is_held || self.steps.contains(&Step::MoveToFlux) || is_fixed;
+            assert!(may_differ, "after {steps:?}: {ours:?}, but the baseline has {theirs:?}");
+            self.baseline = None;
         }
     }
 }
