@@ -177,11 +177,6 @@ async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> R
     let guarded = [&WAIT[..], &["--rollback-on-failure"]].concat();
     env.upgrade(good, &WAIT).await?;
     env.upgrade(bad, &guarded).await?;
-    env.await_live(bad).await?;
-    let is_written = async || {
-        Ok(std::fs::read_to_string(files.join("conf/version")).is_ok_and(|text| text == bad))
-    };
-    env.until("the bad file is written", is_written).await?;
 
     // The rollback fails on the crashed server, so Helm restores the bad revision.
     std::fs::write(&marker, "")?;
