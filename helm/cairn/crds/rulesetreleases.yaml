@@ -197,19 +197,20 @@ spec:
                   type: integer
                   format: int64
                 highestHelmRevision:
-                  description: The highest value that the annotation has had since helmRestart.
+                  description: The highest value that the annotation has had since the revisions were last counted from 1.
                   type: integer
                   format: int64
                 firstHelmRevision:
                   description: The annotation's value when the object was created, unless that is 1.
                   type: integer
                   format: int64
-                helmRestart:
-                  description: The generation and spec.version at which the revisions were last counted from 1 again.
+                helmRevisionOne:
+                  description: The generation and spec.version that Helm's revision 1 has rendered, and whether counting restarted there.
                   type: object
                   properties:
                     generation: {type: integer, format: int64}
                     version: {type: string}
+                    restarted: {type: boolean}
                 idleHelmRollback:
                   description: Whether Helm's last command was a rollback between two revisions of one version.
                   type: boolean

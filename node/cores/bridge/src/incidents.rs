@@ -420,6 +420,8 @@ fn the_ledger_keeps_its_stored_form_and_continues_that_of_0_8() {
     let mut stored: serde_json::Value =
         serde_json::from_str(include_str!("golden/ledger.json")).unwrap();
     let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
+    // A merge patch with this value stores nothing.
+    stored["helmRevisionOne"] = serde_json::Value::Null;
     assert_eq!(serde_json::to_value(&ledger).unwrap(), stored);
 
     // An override already hides a version when the bridge is upgraded.

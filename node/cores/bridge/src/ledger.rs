@@ -28,20 +28,20 @@ pub struct Ledger {
     highest_helm_revision: Option<u32>,
     /// The Helm revision that created the object, unless that is 1.
     first_helm_revision: Option<u32>,
-    /// The spec at which the revisions were last counted from 1 again, as when Flux adopts a release.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    helm_restart: Option<Restart>,
+    helm_revision_one: Option<RevisionOne>,
     /// Whether Helm's last command was a rollback between two revisions of one version.
     pub(super) idle_helm_rollback: bool,
 }
 
-/// A new revision 1.
+/// The first spec that a bridge saw with the current revision 1. It outlasts that spec's entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-struct Restart {
+struct RevisionOne {
     generation: i64,
     /// `spec.version`.
     version: String,
+    /// Whether the revisions were counted from 1 again, as when Flux adopts a release.
+    restarted: bool,
 }
 
 /// One generation of the object.
@@ -155,7 +155,7 @@ impl Ledger {
         let version = (!request.is_override).then_some(request.version.as_str());
         // A status from a backup describes another object.
         if self.specs.first().is_some_and(|one| one.generation > generation) {
-            (self.specs, self.helm_restart) = Default::default();
+            (self.specs, self.helm_revision_one) = Default::default();
         }
         let is_new = self.specs.first().is_none_or(|one| one.generation < generation);
         let has_helm_run = revision != self.helm_revision;
@@ -183,8 +183,18 @@ impl Ledger {
         let after_failure = is_inherited || (is_restored && ready != Some(generation - 1));
 
         let named = request.held_back.as_ref().unwrap_or(&request.version);
-        if has_helm_run && is_anew(named) == Some(true) {
-            self.helm_restart = Some(Restart { generation, version: named.clone() });
+        let restarted = has_helm_run
+            && revision == Some(1)
+            && match &self.helm_revision_one {
+                Some(one) => one.version != *named,
+                // For an object that a later revision has created, nothing shows what revision 1 named.
+                None => self.first_helm_revision.is_none() && is_anew(named) == Some(true),
+            };
+        if restarted || revision == Some(1) && self.helm_revision_one.is_none() {
+            self.helm_revision_one =
+                Some(RevisionOne { generation, version: named.clone(), restarted });
+        }
+        if restarted {
             self.highest_helm_revision = revision;
         }
         if is_new || has_helm_run {
@@ -223,7 +233,7 @@ impl Ledger {
         if self.helm_revision != Some(1) {
             return Some(false);
         }
-        if let Some(restart) = &self.helm_restart {
+        if let Some(restart) = self.helm_revision_one.as_ref().filter(|one| one.restarted) {
             return Some(restart.generation == generation || restart.version != version);
         }
         match self.specs.last() {

@@ -238,6 +238,12 @@ fn upgrades_after_restarted_revisions_are_no_rollbacks_but_rollbacks_are() {
 }
 
 #[test]
+fn a_rollback_to_revision_1_is_no_restart_although_the_ledger_lacks_that_spec() {
+    let refused = World::new(Rules::Of0_9).after_each(&[Guarded(FailsCanary); 7]);
+    assert_eq!(refused.after_each(&[HelmRollback]).live(), 1);
+}
+
+#[test]
 fn an_edit_does_not_bring_back_the_removed_version_that_helm_has_restored() {
     let incident = [Upgrade(FailsCanary), Upgrade(Good), HelmRollback, Guarded(FailsCanary)];
     assert_eq!(World::after_all(&incident).after_each(&[Edit, Edit]).live(), 1);

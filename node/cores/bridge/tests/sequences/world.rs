@@ -22,6 +22,8 @@ pub(crate) struct World {
     /// The charts in Git, without repeats.
     commits: Vec<(Version, Values)>,
     has_argo: bool,
+    /// Whether the revisions were counted from 1 again, with another version than revision 1 had named.
+    has_new_first_version: bool,
     /// The number of changes of the object until the bridge runs again.
     downtime: u8,
     system: System,
@@ -53,6 +55,7 @@ impl World {
             revisions: Vec::new(),
             commits: Vec::new(),
             has_argo: false,
+            has_new_first_version: false,
             downtime: 0,
             system: System::new(Rules::Current),
             witness: Witness::default(),
@@ -118,6 +121,8 @@ impl World {
                 }
             }
             Step::MoveToFlux => {
+                next.has_new_first_version |=
+                    self.revisions.first()?.chart.0 != self.commits.last()?.0;
                 next.revisions.clear();
                 next.witness.has_restarted = true;
                 next.upgrade(*self.commits.last()?);
@@ -263,7 +268,7 @@ impl World {
             };
             let is_held = self.is_after_failure && releases_count(&ours) < releases_count(&theirs);
             let is_fixed = baseline.rules == Rules::Of0_8 && violation.is_some();
-            let may_differ = is_held || self.steps.contains(&Step::MoveToFlux) || is_fixed;
+            let may_differ = is_held || self.has_new_first_version || is_fixed;
             assert!(may_differ, "after {steps:?}: {ours:?}, but the baseline has {theirs:?}");
             self.baseline = None;
         }
