@@ -7,6 +7,7 @@ mod grounds;
 mod ingress;
 mod join;
 mod links;
+mod loading;
 mod notices;
 mod records;
 mod retention;
@@ -19,6 +20,7 @@ use cairn_merkle::Digest;
 
 use self::broadcast::Route;
 use self::events::drop_before;
+pub(crate) use self::loading::Loading;
 pub(crate) use self::state::{Core, EpochAge};
 use crate::content::diff;
 use crate::interface::effects::{Done, Due, Effects};
@@ -37,6 +39,7 @@ use crate::wire::tree::Kind;
 impl Core {
     pub(crate) fn handle(&mut self, input: Input, fx: &mut Effects<'_>) {
         let first_output = fx.out.len();
+        let Some(input) = self.screen(input, fx) else { return };
         self.events.freshness.advance(&self.events.log.vector, fx.now);
         match input {
             Input::Start => self.start(fx),
@@ -56,6 +59,7 @@ impl Core {
                 self.check_former_members(fx.now);
             }
             Input::FormerMembers(awaited) => self.set_former_members(awaited, fx),
+            Input::ConsumerWaits => _ = self.events.marks.wanted_at.get_or_insert(fx.now),
             Input::Aggregator(node) => self.statuses.prefer(node, self.overlay.membership.others()),
             Input::Persisted { ticket } => match fx.pending.take_ticket(ticket) {
                 Some(Done::Journal) => self.on_log_persisted(fx),
@@ -119,6 +123,7 @@ impl Core {
         self.flush(fx);
         self.events.freshness.advance(&self.events.log.vector, fx.now);
         self.advance_skip(fx);
+        self.ask_publishers(fx);
         self.schedule_forgetting(fx);
         self.events.forwarder.flush(&self.overlay.membership, self.retention.epoch.horizon, fx);
         self.events.forward_host.respond(first_output, fx);
@@ -157,6 +162,9 @@ impl Core {
         drop_before(self.retention.truncate_before.take(), self.retention.epoch.horizon, fx);
         self.retention.epoch_age.at = fx.now;
         self.start_ages(fx);
+        if let Some(epoch) = self.deferred_epoch.take() {
+            self.enter_epoch(epoch, fx);
+        }
         self.start_joining(fx);
         self.retain_bundles(fx);
         self.overlay.membership.announce(fx);
@@ -222,6 +230,7 @@ impl Core {
                     self.send_heartbeat(peer, fx);
                 }
             }
+            Due::Loading => self.poll_while_loading(fx),
             Due::Ages => self.checkpoint_ages(fx),
             Due::EpochWait => self.check_joined(fx),
             Due::FormerMembers => self.ask_former_members(fx),

@@ -8,6 +8,7 @@ pub(crate) mod frontier;
 pub(crate) mod journal;
 pub(crate) mod key_download;
 pub(crate) mod log;
+pub(crate) mod marks;
 pub(crate) mod position_index;
 pub(crate) mod publish;
 pub(crate) mod receive;

@@ -10,7 +10,7 @@ use crate::causality::incarnations::Incarnations;
 use crate::causality::vector::VersionVector;
 use crate::config::Config;
 use crate::content::bundles::{BundleProgress, Download};
-use crate::core::Core;
+use crate::core::{Core, Loading};
 use crate::events::log::Located;
 use crate::interface::effects::{Effects, Pending};
 use crate::interface::input::Input;
@@ -69,6 +69,23 @@ impl Replica {
         let core = Core::new(&config, verify, sign, recovered, seed, on_batch);
         let rng = StdRng::seed_from_u64(seed);
         Replica { config, pending: Pending::default(), rng, stats: Stats::default(), core }
+    }
+
+    /// Restricts a new replica to records and content until [`Replica::adopt_log`]. It accepts no publish, and its
+    /// shell must accept no connection.
+    pub fn await_log(&mut self) {
+        self.core.loading = Some(Loading::default());
+    }
+
+    pub fn is_loading(&self) -> bool {
+        self.core.loading.is_some()
+    }
+
+    /// Takes the event log of a replica that was created from the same store, and has had no input. Close all
+    /// connections first, so that peers repeat what was ignored, and then pass [`Input::Start`] again.
+    pub fn adopt_log(&mut self, read: Replica) {
+        self.config = read.config;
+        self.core.adopt_log(read.core);
     }
 
     /// Handles one input and appends the resulting effects to `out`, in order.
@@ -413,6 +430,12 @@ impl Replica {
     /// Returns the events that the fleet is known to have, whether or not they have arrived.
     pub fn fleet_vector(&self) -> VersionVector {
         self.core.fleet_vector()
+    }
+
+    /// Returns the position of a new consumer that has waited for the join point, and whether it skips events that
+    /// may be newer than its first request. `requested` was the [`Replica::fleet_vector`] at that request.
+    pub fn start_after_wait(&self, requested: &VersionVector) -> (VersionVector, bool) {
+        self.core.events.marks.start(self.core.own, requested, self.fleet_vector())
     }
 
     pub fn stats(&self) -> Stats {

@@ -104,6 +104,10 @@ pub(crate) const FORMER_PEERS_WAIT: Duration = Duration::from_secs(15);
 /// Interval between a restarted controller's rounds of requests to its former members, and between those to one member.
 pub(crate) const COMPARISON_ROUND_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) const COMPARISON_RETRY_INTERVAL: Duration = Duration::from_secs(2);
+/// A new consumer that waits no longer for its node's first comparison starts from that, without a gap.
+pub(crate) const PROMPT_COMPARISON: Duration = Duration::from_secs(1);
+/// Interval at which a node that is reading its log compares its records. Each answer includes a version vector.
+pub(crate) const LOADING_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Replaces [`SETTLE_TIMEOUT`] while a seed or peer is unresponsive.
 pub(crate) const UNRESPONSIVE_TIMEOUT: Duration = Duration::from_secs(45);
 /// Time without progress after which missing events are presumed lost with their hosts.

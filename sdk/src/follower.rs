@@ -22,7 +22,7 @@ use crate::overdue::Overdue;
 use crate::permissions::{self, FileKind};
 use crate::report::Loaded;
 use crate::reporter::{self, Reporter};
-use crate::{Error, Evaluator, ImageBytes, Result, Version, exit, fault, kills};
+use crate::{Error, Evaluator, ImageBytes, Result, Version, channels, exit, fault, kills};
 
 /// Poll interval when the reader requests no poll.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -61,6 +61,7 @@ pub(crate) struct Follower {
     /// Whether `state` is a bundle file, in which case no agent is expected.
     pub(crate) is_standalone: bool,
     pub(crate) fault: Option<Fault>,
+    pub(crate) served: channels::Check,
 }
 
 impl Follower {
@@ -125,6 +126,7 @@ impl Follower {
     /// Polls, and passes any result to the game and the agent. Returns whether the poll succeeded.
     pub(crate) fn deliver(&mut self) -> bool {
         self.read_heartbeat();
+        self.served.poll(&self.state, &self.channel, self.mailbox.agent());
         match self.poll() {
             // The game waits for an agent without an error. If one is connected, it must know that no change arrives.
             Ok(None) if self.has_lost_word() => _ = self.note_fault(&self.not_live()),

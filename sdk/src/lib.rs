@@ -103,6 +103,8 @@ mod background;
 mod bundle_file;
 #[cfg(feature = "wasmtime")]
 pub mod chain;
+#[doc(hidden)]
+pub mod channels;
 mod code;
 mod context;
 mod counter;

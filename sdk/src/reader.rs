@@ -472,6 +472,7 @@ fn follower(state: &Path, channel: &str, scope: Scope) -> Follower {
         file: None,
         is_standalone: false,
         fault: None,
+        served: crate::channels::Check::default(),
     }
 }
 

@@ -13,10 +13,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use cairn_harness::eventually;
 use cairn_harness::http::{self, Connection, Endpoint};
+use cairn_tests::agent::Agent;
 use cairn_tests::cpu::cpu_nanos;
 use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, small_rules};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use serde_json::Value;
 
 const EVENTS: u64 = 1_000_000;
 /// More than a log of the default size holds.
@@ -43,6 +45,7 @@ async fn main() -> Result<()> {
     let mut fleet = builder.quiet().start(1).await?;
     fleet.deploy(&write_rules(&fleet)?, "1.0.0").await?;
     let empty_ms = first_evaluation_ms(&mut fleet, &ours).await?;
+    let empty_kill_ms = missed_kill_ms(&mut fleet, &ours).await?;
     restart(&mut fleet, rival.as_ref().unwrap_or(&ours)).await?;
     publish(&mut fleet, rival.as_ref().unwrap_or(&ours), 0..EVENTS).await?;
     let mut baseline = None;
@@ -62,6 +65,11 @@ async fn main() -> Result<()> {
     println!(
         "figure: a million events: first evaluation after a restart | {full_ms:.0} ms, {:.2}× of an empty agent's | 2×",
         full_ms / empty_ms
+    );
+    let kill_ms = missed_kill_ms(&mut fleet, &ours).await?;
+    println!(
+        "figure: a million events: a missed kill after a restart | {kill_ms:.0} ms, {:.2}× of an empty agent's | 2×",
+        kill_ms / empty_kill_ms
     );
 
     publish(&mut fleet, &ours, EVENTS..EVENTS_FULL).await?;
@@ -88,28 +96,57 @@ fn write_rules(fleet: &Fleet) -> Result<PathBuf> {
 
 /// Returns the time from the controller's start to its first evaluation, as the best of three restarts.
 async fn first_evaluation_ms(fleet: &mut Fleet, binary: &Path) -> Result<f64> {
-    const BODY: &str = r#"{"requests":[{"trigger":"kill","context":{"level":5}}]}"#;
     let (controller, mut best) = (&mut fleet.agents[CONTROLLER], f64::MAX);
     controller.set_binary(binary.to_owned());
     for _ in 0..3 {
         controller.stop().await?;
-        // The agent lists its new port there.
-        let listing = controller.state().join("live/api");
-        std::fs::write(&listing, "")?;
-        let started = Instant::now();
-        let evaluated = async {
-            let evaluate = async || {
-                let api: Endpoint = std::fs::read_to_string(&listing)?.trim().parse()?;
-                http::send(api, "POST", "/v1/evaluate", &[], BODY).await?.ok()
-            };
-            while evaluate().await.is_err() {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
-            Ok(started.elapsed())
-        };
-        best = best.min(tokio::try_join!(controller.start(), evaluated)?.1.as_secs_f64() * 1e3);
+        best = best.min(start_until(controller, |_| true).await?);
     }
     Ok(best)
+}
+
+/// Returns the time from the controller's start until it applies a kill or an unkill that only a peer has, as the best
+/// of four restarts.
+async fn missed_kill_ms(fleet: &mut Fleet, binary: &Path) -> Result<f64> {
+    let (peer, mut best) = (start_sidecar(fleet, binary).await?, f64::MAX);
+    fleet.await_version(peer, CHANNEL, "1.0.0").await?;
+    let seeds = vec![fleet.agents[peer].gossip()];
+    fleet.agents[CONTROLLER].set_seeds(seeds);
+    for command in ["kill", "unkill"].repeat(2) {
+        fleet.agents[CONTROLLER].stop().await?;
+        fleet.cli(peer)?.ok(&format!("{command} reward --reason bench")).await?;
+        let is_applied =
+            |answer: &Value| (answer["results"][0]["off"][0] == "reward") == (command == "kill");
+        best = best.min(start_until(&mut fleet.agents[CONTROLLER], is_applied).await?);
+        eventually(async || {
+            ensure!(fleet.status(peer).await?["members"][0]["alive"] == true);
+            Ok(())
+        })
+        .await?;
+    }
+    fleet.agents[CONTROLLER].set_seeds(Vec::new());
+    fleet.agents[peer].kill().await?;
+    Ok(best)
+}
+
+/// Starts an agent, and returns the milliseconds until an evaluation gives the expected answer.
+async fn start_until(agent: &mut Agent, is_expected: impl Fn(&Value) -> bool) -> Result<f64> {
+    const BODY: &str = r#"{"requests":[{"trigger":"kill","context":{"level":5}}]}"#;
+    // The agent lists its new port there.
+    let listing = agent.state().join("live/api");
+    std::fs::write(&listing, "")?;
+    let started = Instant::now();
+    let evaluated = async {
+        let evaluate = async || {
+            let api: Endpoint = std::fs::read_to_string(&listing)?.trim().parse()?;
+            http::send(api, "POST", "/v1/evaluate", &[], BODY).await?.ok()
+        };
+        while !evaluate().await.is_ok_and(|answer| is_expected(&answer)) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        Ok(started.elapsed())
+    };
+    Ok(tokio::try_join!(agent.start(), evaluated)?.1.as_secs_f64() * 1e3)
 }
 
 /// Starts a sidecar, and returns its number.

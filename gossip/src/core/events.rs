@@ -218,6 +218,10 @@ impl Core {
     /// Enters a new epoch and expires the state below its GC horizon. The next local event starts a new
     /// incarnation.
     pub(crate) fn enter_epoch(&mut self, epoch: Epoch, fx: &mut Effects<'_>) {
+        if self.loading.is_some() {
+            self.deferred_epoch = Some(epoch);
+            return;
+        }
         if epoch.number > self.retention.epoch.number {
             self.retention.epoch_age = EpochAge { at: fx.now, age: Duration::ZERO };
         }

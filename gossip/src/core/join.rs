@@ -113,11 +113,43 @@ impl Core {
 
     /// Handles a complete vector comparison with a peer.
     pub(super) fn vectors_compared(&mut self, peer: Peer, state: JoinState, fx: &Effects<'_>) {
+        self.events.marks.compared_at.get_or_insert(fx.now);
+        if self.is_held_by_controller(fx.now) {
+            self.events.marks.record(peer.node, self.fleet_vector());
+        }
         let is_controller = self.controllers().any(|node| node == peer.node);
         let state = self.events.freshness.weigh(peer.node, state, is_controller, fx.now);
         let ahead = || self.sync.anti_entropy.entries_ahead(&self.events.log);
         self.events.freshness.on_compared((peer, state), &self.events.log.vector, ahead, fx.now);
         self.check_former_members(fx.now);
+    }
+
+    fn is_held_by_controller(&self, now: Time) -> bool {
+        !self.events.freshness.has_join_point()
+            && self.events.freshness.trusts_only_controllers(now)
+    }
+
+    /// Compares with the long-lived members, to [mark](crate::events::marks) their positions for a waiting consumer.
+    pub(super) fn ask_publishers(&mut self, fx: &mut Effects<'_>) {
+        if !self.events.marks.may_ask() || !self.is_held_by_controller(fx.now) {
+            return;
+        }
+        let is_long_lived =
+            |node: &NodeId| self.statuses.get(node).is_none_or(|status| !status.is_ephemeral);
+        let members = self.overlay.membership.others().keys().copied().filter(is_long_lived);
+        for node in self.events.marks.next_round(members) {
+            let Some(Member { peer, addr }) = self.overlay.membership.others().get(&node).cloned()
+            else {
+                continue;
+            };
+            if self.overlay.membership.is_open(&peer) {
+                self.send_heartbeat(peer, fx);
+            } else {
+                // This only opens the connection, on which a joining node sends its heartbeat.
+                let frame = Frame::new(Body::Lamport(self.events.log.lamport));
+                fx.out.push(Output::Send { to: peer, at: Some(addr), frame, class: Class::Event });
+            }
+        }
     }
 
     fn controllers(&self) -> impl Iterator<Item = NodeId> {

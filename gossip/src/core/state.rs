@@ -7,6 +7,7 @@ use cairn_merkle::Digest;
 
 use super::broadcast::RecentOrigins;
 use super::join::Origin;
+use super::loading::Loading;
 use super::notices::Notices;
 use crate::causality::era;
 use crate::causality::vector::VersionVector;
@@ -23,6 +24,7 @@ use crate::events::freshness::Freshness;
 use crate::events::journal::Journal;
 use crate::events::key_download::KeyDownload;
 use crate::events::log::Log;
+use crate::events::marks::Marks;
 use crate::events::publish::Publisher;
 use crate::events::receive::Receiver;
 use crate::events::retention::{Ages, Gaps, ReplicationWatermark};
@@ -63,6 +65,10 @@ pub(crate) struct Core {
     pub(crate) sync: SyncState,
     pub(crate) records: RecordState,
     pub(crate) statuses: Statuses,
+    /// Set while the event log is being read.
+    pub(crate) loading: Option<Loading>,
+    /// An epoch that has arrived meanwhile. It expires events, so it waits for the log.
+    pub(super) deferred_epoch: Option<Epoch>,
 }
 
 /// The current epoch, and the state of expiry and eviction.
@@ -101,6 +107,7 @@ pub(crate) struct EventState {
     pub(super) forward_host: ForwardHost,
     pub(crate) receiver: Receiver,
     pub(crate) freshness: Freshness,
+    pub(crate) marks: Marks,
     pub(super) origin: Origin,
 }
 
@@ -226,6 +233,7 @@ impl Core {
                 forward_host: ForwardHost::default(),
                 receiver: Receiver::default(),
                 freshness: Freshness::default(),
+                marks: Marks::default(),
                 origin: Origin { had_peers: recovered.had_peers, is_new_node },
             },
             sync: SyncState {
@@ -247,6 +255,8 @@ impl Core {
                 transfer: Transfer::default(),
             },
             statuses: Statuses::new(own, config.is_ephemeral),
+            loading: None,
+            deferred_epoch: None,
         }
     }
 }

@@ -168,6 +168,14 @@ impl Freshness {
         }
     }
 
+    /// Returns whether this controller waits for its former members, or this joining node for such a controller.
+    pub(crate) fn trusts_only_controllers(&self, now: Time) -> bool {
+        self.awaits_former_members(now)
+            || self.own_wait_until.is_none()
+                && !self.has_join_point()
+                && now < self.controllers_only_until
+    }
+
     /// Records a comparison, and returns the state with which the peer counts.
     pub(crate) fn weigh(
         &mut self,
@@ -179,11 +187,9 @@ impl Freshness {
         if let Some(former) = &mut self.former {
             former.on_compared(node, theirs);
         }
-        let is_waiting = self.awaits_former_members(now)
-            || self.own_wait_until.is_none()
-                && !self.has_join_point()
-                && now < self.controllers_only_until;
-        let is_trusted = !is_waiting || is_controller || self.waiting_controllers.contains(&node);
+        let is_trusted = !self.trusts_only_controllers(now)
+            || is_controller
+            || self.waiting_controllers.contains(&node);
         if theirs == JoinState::Current && !is_trusted { JoinState::CatchingUp } else { theirs }
     }
 

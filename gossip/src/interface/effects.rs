@@ -33,6 +33,8 @@ pub(crate) enum Due {
     MemberChanges,
     /// Reconnect to a peer in the view.
     Redial(Peer),
+    /// Compare the records while the event log is being read.
+    Loading,
     /// Persist the ages of the epoch and the log, and evict expired events.
     Ages,
     /// The epoch or the join point is still unknown.

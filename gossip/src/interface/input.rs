@@ -80,6 +80,8 @@ pub enum Input {
     /// The long-lived members whose logs a restarted controller must compare before it is current. The first list
     /// begins that wait, and later ones replace it; an empty one ends it. See [`crate::Replica::awaits_former_members`].
     FormerMembers(BTreeSet<NodeId>),
+    /// A new consumer waits for the join point. See [`crate::Replica::start_after_wait`].
+    ConsumerWaits,
     /// The node that aggregates the statuses while it is a member. Every node must name the same one.
     Aggregator(Option<NodeId>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.

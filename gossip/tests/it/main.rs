@@ -11,6 +11,7 @@ mod idle;
 mod lapse;
 mod large;
 mod limits;
+mod loading;
 mod members;
 mod net;
 mod properties;

@@ -7,7 +7,7 @@ use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_em
 use cairn_cli::output::{self, Format};
 use cairn_client::{ApiResponse, Client, channel, directive, escape, keys};
 use cairn_control::command::guard::Snapshot;
-use cairn_control::command::kill as command;
+use cairn_control::command::{absent_at_timeout, kill as command};
 use cairn_control::records::kill::Kill;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
@@ -256,6 +256,12 @@ async fn wait(
     let mut stragglers = Stragglers::default();
     let (mut holder, mut attempts) = (client.address(), 1);
     loop {
+        // Read first: a host that returns meanwhile is then either named as absent, or counted.
+        let last_status = match started.elapsed() >= node.timeout {
+            // The timeout is the result, also if the agent has stopped answering.
+            true => Some(client.read::<Status>("/v1/status").await.unwrap_or_default()),
+            false => None,
+        };
         let known = read(client, Some(&channel)).await?;
         if client.address() != holder && attempts < ATTEMPTS_MAX {
             // The agent may have died before it gossiped the record. A second copy changes nothing, and the
@@ -268,10 +274,15 @@ async fn wait(
         }
         let progress = command::progress(&known, kill)?;
         let took = started.elapsed();
-        if progress.confirmed >= progress.nodes {
-            let (confirmed, nodes) = (progress.confirmed, progress.nodes);
+        let waiting = last_status.as_ref().filter(|_| command::awaits_only_discovery(progress));
+        let absent = waiting.and_then(|status| absent_at_timeout(status, &channel));
+        let (confirmed, nodes) =
+            (progress.confirmed, progress.nodes - usize::from(absent.is_some()));
+        if confirmed >= nodes {
             let took_ms = took.as_secs_f64() * 1_000.0;
-            let stopped = super::wait::check_unreachable_nodes(client, &channel).await?;
+            let stopped =
+                super::wait::check_unreachable_nodes(client, &channel, absent.unwrap_or_default())
+                    .await?;
             let durable = durable::confirm(client, StateKind::Kills).await;
             if let Some(names) = progress.shortfall() {
                 let message = format!("{rule} is disabled, but not on: {}", sanitize(&names));
@@ -306,10 +317,8 @@ async fn wait(
             return Ok(Exit::Ok);
         }
         stragglers.show(state, (progress.confirmed, progress.nodes), &progress.behind, took);
-        if took >= node.timeout {
-            // The timeout is the result, also if the agent has stopped answering.
-            let status = client.read::<Status>("/v1/status").await;
-            let stopped = status.map(|status| status.stopped_on(&channel)).unwrap_or_default();
+        if let Some(status) = last_status {
+            let stopped = status.stopped_on(&channel);
             return Err(Failure::new(
                 Exit::Timeout,
                 format!(

@@ -68,13 +68,14 @@ struct Node {
 }
 
 /// Warns about nodes of `channel` that missed a change because they are down or locked out. Call it after all
-/// live nodes have confirmed the change. Returns the hosts whose agents have stopped while their games ran.
+/// live nodes have confirmed the change. `absent` are further ones. Returns the hosts whose agents have stopped while their games ran.
 ///
 /// # Errors
 /// As [`lockout::check`], and exit code 5 if every game host is down.
 pub(super) async fn check_unreachable_nodes(
     client: &Client,
     channel: &str,
+    absent: Vec<String>,
 ) -> Result<Vec<String>, Failure> {
     let status: Status = client.read("/v1/status").await?;
     lockout::check(&status, channel)?;
@@ -87,7 +88,7 @@ pub(super) async fn check_unreachable_nodes(
         member.state == MemberState::Down
             && member.channels.iter().any(|one| one.channel == channel)
     });
-    let down: Vec<String> = down.map(MemberStatus::label).collect();
+    let down: Vec<String> = down.map(MemberStatus::label).chain(absent).collect();
     if !down.is_empty() {
         output::note(&format!("warning: DOWN, to catch up later: {}", sanitize(&down.join(", "))));
     }
@@ -218,7 +219,10 @@ impl Wait {
             let elapsed_ms = elapsed.as_secs_f64() * 1_000.0;
             goal.check_record(&current)?;
             lockout::check(&status, &goal.channel)?;
-            let tally = goal.tally(&status);
+            let mut tally = goal.tally(&status);
+            if elapsed >= self.timeout {
+                tally.end_wait(&status, &goal.channel);
+            }
             for deferral in tally.deferrals().filter(|one| noted.insert(one.clone())) {
                 output::note(&format!("warning: {}", sanitize(&deferral)));
             }

@@ -25,6 +25,7 @@ mod namespace;
 mod released;
 mod released_control;
 mod releases;
+mod restarts;
 mod transfer;
 mod upgrade;
 mod watchers;

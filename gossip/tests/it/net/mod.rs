@@ -143,26 +143,42 @@ impl Net {
         net
     }
 
-    pub(crate) fn boot(&mut self, n: u8, mut disk: Disk) {
-        disk.starts += 1;
-        let boot = id::boot(disk.starts, u32::try_from(self.order).unwrap());
-        let own = Peer { node: node(n), boot };
+    pub(crate) fn boot(&mut self, n: u8, disk: Disk) {
+        self.boot_with(n, disk, false);
+    }
+
+    /// Starts a node that reads its event log until [`Net::finish_loading`].
+    pub(crate) fn boot_loading(&mut self, n: u8, disk: Disk) {
+        self.boot_with(n, disk, true);
+    }
+
+    pub(crate) fn finish_loading(&mut self, n: u8, stored: &Disk) {
+        let read = self.replica(n, stored, self.peer(n));
+        (1..=u8::MAX).for_each(|other| self.disconnect(n, other));
+        self.run(5);
+        self.nodes.get_mut(&n).unwrap().replica.adopt_log(read);
+        self.input(n, Input::Start);
+    }
+
+    fn replica(&self, n: u8, disk: &Disk, own: Peer) -> Replica {
         let mut config = Config::new(addr(n));
         config.seeds = vec![addr(1), addr(2)];
         config.publish.epoch_wait = Duration::ZERO;
         (self.configure)(&mut config);
-        let keys = Keys(key(n));
+        let (keys, seed) = (Keys(key(n)), u64::from(n) * 1_000 + u64::from(disk.starts));
         let recovered = disk.recovered(own);
+        Replica::new(config, Box::new(keys.clone()), Box::new(keys), recovered, seed, &mut |_| ())
+    }
+
+    fn boot_with(&mut self, n: u8, mut disk: Disk, is_loading: bool) {
+        disk.starts += 1;
+        let boot = id::boot(disk.starts, u32::try_from(self.order).unwrap());
+        let own = Peer { node: node(n), boot };
         let process_id = self.order;
-        let seed = u64::from(n) * 1_000 + u64::from(disk.starts);
-        let replica = Replica::new(
-            config,
-            Box::new(keys.clone()),
-            Box::new(keys),
-            recovered,
-            seed,
-            &mut |_| (),
-        );
+        let mut replica = self.replica(n, &disk, own);
+        if is_loading {
+            replica.await_log();
+        }
         let node = Node {
             replica,
             disk,

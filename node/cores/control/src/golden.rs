@@ -424,6 +424,24 @@ fn report_with_lost_servers_and_clean_exits() {
 }
 
 #[test]
+fn report_with_games_that_the_agent_does_not_reach() {
+    let stranded = crate::report::StrandedGames {
+        version: Some(cairn_merkle::Digest([9; 32])),
+        kills: 901,
+        stopped_ms: 902,
+    };
+    let report = Report {
+        level: 8,
+        observed_games: ["hunt/prod".into()].into(),
+        stranded_games: [("hunt/beta".into(), stranded)].into(),
+        unserved_channels: vec!["hunt/dev".into()],
+        ..Report::default()
+    };
+    let bytes = golden("report-stranded.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
 fn report_with_running_games_and_dialable_addresses() {
     let running_games = [("hunt/prod".into(), 801)].into();
     let mut report = Report { level: 8, running_games, ..Report::default() };

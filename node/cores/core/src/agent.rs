@@ -1,6 +1,7 @@
 //! The agent's core, which combines the replica, the consumers and channel activation.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_gossip::config::Placement;
@@ -13,7 +14,7 @@ use crate::config::Config;
 use crate::consumer::{Consumers, NodeState, Open};
 use crate::cursor::Cursors;
 use crate::error::ConsumerError;
-use crate::input::Input;
+use crate::input::{Input, NAME_BYTES_MAX};
 use crate::log::Log;
 use crate::output::Output;
 use crate::owner::Owner;
@@ -36,6 +37,9 @@ pub struct Recovered {
 
 /// Maximum number of new consumers that wait for this node to synchronize. Further consumers must retry.
 const PENDING_OPENS_MAX: usize = 1_024;
+/// Maximum number of their first requests that have a vector of their own. Further ones share the last, and so
+/// start a little earlier.
+const REQUEST_VECTORS_MAX: usize = 64;
 
 /// The agent's sans-I/O state machine, which turns inputs into effects.
 pub struct Agent {
@@ -45,11 +49,15 @@ pub struct Agent {
     log: Log,
     /// New sessions that wait for this node to learn the join point from a peer, each with a deadline.
     pending_opens: Vec<(Open, Time)>,
+    /// The fleet's events at the first request of each name that has had to wait, until it has a cursor.
+    first_requests: Vec<(String, Arc<VersionVector>)>,
     join_wait_max: Duration,
     /// The latest epoch that this node has applied.
     epoch: u32,
-    /// The newest stored directive of each channel. Consumed at startup.
-    recovered_directives: Vec<(Directive, cairn_merkle::Digest)>,
+    /// The newest stored directive of each channel. The first start consumes them.
+    recovered_directives: Option<Vec<(Directive, cairn_merkle::Digest)>>,
+    /// The staged rollouts that wait for the event log, by channel. A canary must report itself before it activates.
+    held_rollouts: BTreeMap<String, (Directive, cairn_merkle::Digest)>,
     armed: Option<Time>,
     /// Reused buffer for the replica's outputs, so that pure gossip does not allocate here.
     scratch: Vec<cairn_gossip::Output>,
@@ -95,7 +103,7 @@ impl Agent {
             labels: config.labels.clone(),
             has_games: config.has_games,
         };
-        let recovered_directives = directives.collect();
+        let recovered_directives = Some(directives.collect());
         let gossip = cairn_gossip::Config {
             placement,
             // Only peers can tell a consumer that has lost its cursor where the present is.
@@ -117,10 +125,41 @@ impl Agent {
             replica,
             log,
             pending_opens: Vec::new(),
+            first_requests: Vec::new(),
+            held_rollouts: BTreeMap::new(),
             armed: None,
             scratch: Vec::new(),
             derived: Vec::new(),
         }
+    }
+
+    /// Creates an agent that follows releases and kill switches while its event log is being read. It takes no
+    /// publishes and no consumers until [`Agent::adopt_log`].
+    #[must_use]
+    pub fn without_log(
+        config: Config,
+        verify: Box<dyn Verify + Send>,
+        sign: Box<dyn Sign + Send>,
+        recovered: Recovered,
+        seed: u64,
+    ) -> Agent {
+        let cairn_gossip::Recovered {
+            node, boot, channels, notices, heads, bundles, blobs, ..
+        } = recovered.replica;
+        let empty = cairn_gossip::Recovered::empty(node, boot);
+        let replica = cairn_gossip::Recovered { channels, notices, heads, bundles, blobs, ..empty };
+        let (cursors, idle, owners) = Default::default();
+        let records =
+            Recovered { replica, cursors, idle, owners, activations: recovered.activations };
+        let mut agent = Agent::new(config, verify, sign, records, seed);
+        agent.replica.await_log();
+        agent
+    }
+
+    /// Takes the event log and the cursors of a new agent on the same store. See [`Replica::adopt_log`].
+    pub fn adopt_log(&mut self, read: Agent) {
+        self.replica.adopt_log(read.replica);
+        (self.log, self.consumers, self.epoch) = (read.log, read.consumers, read.epoch);
     }
 
     /// Drops the state of expired epochs. Returns whether the epoch changed.
@@ -139,8 +178,33 @@ impl Agent {
     fn open(&mut self, open: Open, out: &mut Vec<Output>) {
         self.refresh_running();
         let (log, replica) = (&self.log, &self.replica);
-        // Start from the fleet's latest events, because this node may still be catching up.
-        self.consumers.open(open, || log.incarnations.cursor(&replica.fleet_vector()), log, out);
+        let name = open.subscription.name.clone();
+        let first = self.first_requests.iter().find(|(waiting, _)| *waiting == name);
+        let start = || {
+            // Start from the fleet's latest events, because this node may still be catching up.
+            let (vector, has_gap) = first.map_or_else(
+                || (replica.fleet_vector(), false),
+                |(_, requested)| replica.start_after_wait(requested),
+            );
+            (log.incarnations.cursor(&vector), has_gap)
+        };
+        self.consumers.open(open, start, log, out);
+        if self.consumers.contains(&name) {
+            self.first_requests.retain(|(waiting, _)| *waiting != name);
+        }
+    }
+
+    /// Records the first request of a new consumer that has to wait. Its retries start from the same position.
+    fn note_first_request(&mut self, name: &str) {
+        let count = self.first_requests.len();
+        let is_known = self.first_requests.iter().any(|(waiting, _)| waiting == name);
+        if is_known || count >= PENDING_OPENS_MAX || name.len() > NAME_BYTES_MAX {
+            return;
+        }
+        let shared = self.first_requests.last().filter(|_| count >= REQUEST_VECTORS_MAX);
+        let vector =
+            shared.map_or_else(|| Arc::new(self.replica.fleet_vector()), |last| last.1.clone());
+        self.first_requests.push((name.to_owned(), vector));
     }
 
     fn refresh_running(&mut self) {
@@ -183,7 +247,14 @@ impl Agent {
                 if !self.consumers.needs_peer(&open, self.replica.has_join_point()) {
                     self.open(open, out);
                 } else if self.pending_opens.len() < PENDING_OPENS_MAX {
+                    let is_new = open.subscription.cursor.is_none();
+                    if is_new {
+                        self.note_first_request(&open.subscription.name);
+                    }
                     self.pending_opens.push((open, now.plus(self.join_wait_max)));
+                    if is_new {
+                        self.on_gossip(cairn_gossip::Input::ConsumerWaits, now, out);
+                    }
                 } else {
                     out.push(Output::Closed { session, reason: ConsumerError::NotSynchronized });
                 }
@@ -227,9 +298,14 @@ impl Agent {
         match &input {
             cairn_gossip::Input::Start => {
                 self.consumers.start();
-                self.activation.start(out);
-                for (directive, digest) in std::mem::take(&mut self.recovered_directives) {
-                    self.activation.on_directive(&directive, digest, out);
+                if let Some(directives) = self.recovered_directives.take() {
+                    self.activation.start(out);
+                    for (directive, digest) in directives {
+                        self.on_directive(&directive, digest, out);
+                    }
+                }
+                for (directive, digest) in std::mem::take(&mut self.held_rollouts).into_values() {
+                    self.on_directive(&directive, digest, out);
                 }
             }
             cairn_gossip::Input::EnvelopeOpened { digest, result: Ok(_) } => {
@@ -263,7 +339,7 @@ impl Agent {
                 cairn_gossip::Output::ChannelChanged { directive, record, .. } => {
                     // The replica took `directive` from `record`, so the record is not empty.
                     if let Some(newest) = record.newest() {
-                        self.activation.on_directive(directive, newest.digest(), &mut derived);
+                        self.on_directive(directive, newest.digest(), &mut derived);
                     }
                 }
                 cairn_gossip::Output::OpenEnvelope { digest, .. } => {
@@ -296,6 +372,22 @@ impl Agent {
             .pending_opens
             .extract_if(.., |(open, _)| !self.consumers.needs_peer(open, has_join_point));
         ready.collect::<Vec<_>>().into_iter().for_each(|(open, _)| self.open(open, out));
+    }
+
+    fn on_directive(
+        &mut self,
+        directive: &Directive,
+        digest: cairn_merkle::Digest,
+        out: &mut Vec<Output>,
+    ) {
+        let is_canary =
+            |rollout: &cairn_gossip::Rollout| rollout.added_by(&self.selector()).is_some();
+        if self.replica.is_loading() && directive.rollout.as_ref().is_some_and(is_canary) {
+            self.held_rollouts.insert(directive.channel.clone(), (directive.clone(), digest));
+        } else {
+            self.held_rollouts.remove(&directive.channel);
+            self.activation.on_directive(directive, digest, out);
+        }
     }
 
     /// Observes a replica write, so that a resulting activation can share its fsync.

@@ -118,11 +118,12 @@ impl Consumers {
         self.cursors.get(name).is_some()
     }
 
-    /// See [`Input::Open`](crate::Input::Open). `newest` is where a new consumer starts.
+    /// See [`Input::Open`](crate::Input::Open). `newest` returns where a new consumer starts, and whether
+    /// that is a gap.
     pub(crate) fn open(
         &mut self,
         open: Open,
-        newest: impl FnOnce() -> Cursor,
+        newest: impl FnOnce() -> (Cursor, bool),
         log: &Log,
         out: &mut Vec<Output>,
     ) {
@@ -135,7 +136,7 @@ impl Consumers {
     fn try_open(
         &mut self,
         Open { session: id, subscription, wall_ms }: Open,
-        newest: impl FnOnce() -> Cursor,
+        newest: impl FnOnce() -> (Cursor, bool),
         log: &Log,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
@@ -144,9 +145,14 @@ impl Consumers {
         let owner = self.cursors.owner(&name).after_open(instance);
         let owner = owner.ok_or_else(|| ConsumerError::Fenced { name: name.clone() })?;
         let stored = self.cursors.get(&name).cloned();
-        let has_gap = self.cursors.is_reset(&name) && cursor.is_none();
+        let mut has_gap = self.cursors.is_reset(&name) && cursor.is_none();
         let is_new = stored.is_none();
         let is_stored = !is_new && !has_gap && cursor.is_none();
+        let newest = || {
+            let (start, skips) = newest();
+            has_gap |= skips;
+            start
+        };
         let mut from = self.start_cursor(cursor.or(stored), newest, wall_ms);
         self.mark_lost(&mut from, log)?;
 

@@ -203,11 +203,13 @@ pub struct Timers {
 type Due = (i64, usize);
 
 impl Timers {
-    /// Creates the scheduler of a node that becomes leader at `now_ms`.
+    /// Creates the scheduler of a node that becomes leader at `now_ms`. Like a short pause of one leader, a short
+    /// change of leaders skips nothing: it fires the instants of the last [`Limits::pause_ms_max`].
     #[must_use]
     pub fn new(limits: Limits, now_ms: i64) -> Timers {
         let (channels, queue) = (BTreeMap::new(), VecDeque::new());
-        Timers { limits, channels, queue, led_since_ms: now_ms, now_ms }
+        let led_since_ms = now_ms.saturating_sub(limits.pause_ms_max);
+        Timers { limits, channels, queue, led_since_ms, now_ms }
     }
 
     /// Updates a channel's versions. Returns `true` for a new channel: the caller must then call

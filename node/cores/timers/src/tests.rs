@@ -86,8 +86,7 @@ fn seconds(fired: &[(i64, String)]) -> Vec<i64> {
 fn leader_fires_each_instant_once_in_order() {
     let timers = [timer("one", 1_000, Missed::Skip), timer("two", 2_000, Missed::Fire)];
     let mut leader = Leader::with(view(&[version(1, START, &timers)]), START);
-    // The version's first instant passed before the election.
-    assert_eq!(leader.drain(START), [(0, "two".to_owned())]);
+    assert_eq!(leader.drain(START), [(0, "one".to_owned()), (0, "two".to_owned())]);
     let mut all = Vec::new();
     for now in (START..=START + 4_000).step_by(250) {
         all.extend(leader.drain(now));
@@ -102,13 +101,14 @@ fn leader_fires_each_instant_once_in_order() {
 #[test]
 fn instants_without_leader_fire_late_or_are_reported_as_skipped() {
     let timers = [timer("late", 1_000, Missed::Fire), timer("skip", 1_000, Missed::Skip)];
-    let now = START + 5_500;
+    let now = START + 10_500;
     let mut leader = Leader::with(view(&[version(1, START, &timers)]), now);
     leader.timers.mark_handled(CHANNEL, "late", START + 2_000);
     leader.timers.mark_handled(CHANNEL, "skip", START + 2_000);
-    let fired = leader.drain(now);
-    assert_eq!(seconds(&fired), [3, 4, 5]);
-    assert!(fired.iter().all(|(_, timer)| timer == "late"));
+    let (late, skip): (Vec<_>, _) =
+        leader.drain(now).into_iter().partition(|(_, timer)| timer == "late");
+    assert_eq!(seconds(&late), [3, 4, 5, 6, 7, 8, 9, 10]);
+    assert_eq!(seconds(&skip), [6, 7, 8, 9, 10], "at most 5 s late");
     let expected = Skipped {
         channel: CHANNEL.to_owned(),
         timer: "skip".to_owned(),
@@ -120,7 +120,16 @@ fn instants_without_leader_fire_late_or_are_reported_as_skipped() {
     };
     assert_eq!(leader.skipped, [expected]);
     // From here on both fire.
-    assert_eq!(seconds(&leader.drain(START + 6_000)), [6, 6]);
+    assert_eq!(seconds(&leader.drain(START + 11_000)), [11, 11]);
+}
+
+#[test]
+fn a_short_change_of_leader_skips_nothing_and_repeats_nothing() {
+    let (timers, now) = ([timer("skip", 1_000, Missed::Skip)], START + 6_900);
+    let mut leader = Leader::with(view(&[version(1, START, &timers)]), now);
+    leader.timers.mark_handled(CHANNEL, "skip", START + 3_000);
+    assert_eq!(seconds(&leader.drain(now)), [4, 5, 6]);
+    assert_eq!(leader.skipped, []);
 }
 
 /// Across a failover, every instant outside the exceptions occurs once, with the same jitter on every node.
@@ -151,6 +160,8 @@ fn jitter_and_exceptions_survive_failover() {
         // After two hours without a leader, a successor finds the keys of the fired instants.
         let late = begin + 5 * HOUR + 1_800_000;
         let mut second = Leader::new(limits, late);
+        // Its long pauses must not count as a short change of leader.
+        second.timers.led_since_ms = late;
         second.timers.update(view);
         fired.iter().for_each(|at_ms| second.timers.mark_handled(CHANNEL, "hourly", *at_ms));
         let missing = second.timers.unhandled(CHANNEL).concat().len();

@@ -96,6 +96,7 @@ codes! {
         AwaitsMembers = "awaits_members",
         ReloadPending = "reload_pending",
         GamesPinned = "games_pinned",
+        ChannelNotServed = "channel_not_served",
         OverrideMissed = "override_missed",
         ReportUnreadable = "report_unreadable",
         NeverReleased = "never_released",

@@ -15,3 +15,14 @@ pub struct ReaderState {
     /// A parameter whose override for this host it misses, because it gave no zone or shard.
     pub missed_override: Option<String>,
 }
+
+/// The ways in which a channel's games reach their agent, other than the evaluation socket.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Connections {
+    /// An in-process SDK is connected through the state directory.
+    pub in_state: bool,
+    /// One is connected through the `--games` directory.
+    pub in_shared: bool,
+    /// A game has used the rules over HTTP in the last minute.
+    pub has_requests: bool,
+}

@@ -96,6 +96,7 @@ impl ResponseCache {
         let entries = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let entry = entries.by_url.get(request.uri().path_and_query()?.as_str())?;
         let live = agent.live(&entry.channel).filter(|live| entry.is_current(live))?;
+        crate::note_request(&live, request.headers());
         if let Some(read) = entry.read {
             live.count_read(read, "", Some(()));
         }

@@ -59,6 +59,7 @@ pub async fn conditional<F: Future<Output = Result<Response, Problem>>>(
     headers: &HeaderMap,
     render: impl FnOnce(Arc<Live>) -> F,
 ) -> Result<Response, Problem> {
+    api.note_request(query.channel(), headers);
     let tag = |live: &Live| query.check(live).map(|()| live.etag());
     Ok(match etag::poll(api, query.channel(), headers, query.wait()?, tag).await? {
         Read::Changed(live, tag) => etag::with_tag(render(live).await?, &tag),

@@ -52,6 +52,7 @@ pub async fn evaluate(
     let items = batch.requests.items("requests")?;
     let count = items.len();
     let live = api.live(query.channel())?;
+    crate::note_request(&live, &headers);
     let mut slots: Vec<Option<Result<_, Problem>>> = (0..count).map(|_| None).collect();
     let (mut requests, mut indices) = (Vec::with_capacity(count), Vec::with_capacity(count));
     for ((index, request), slot) in items.into_iter().enumerate().zip(&mut slots) {

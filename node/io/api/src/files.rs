@@ -81,6 +81,7 @@ pub async fn read(
         let part = query.check(&live).and_then(|()| find(&live, &path));
         async move { Ok(part?.digest().await.map_err(Problem::stopped)?.to_string()) }
     };
+    api.note_request(query.channel(), &headers);
     let read = etag::poll_async(&api, query.channel(), &headers, query.wait()?, tag).await?;
     Ok(match read {
         Read::Changed(live, tag) => etag::with_tag(download(&live, &find(&live, &path)?), &tag),

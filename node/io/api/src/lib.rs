@@ -64,7 +64,8 @@ pub mod wait;
 
 use std::sync::Arc;
 
-use axum::http::StatusCode;
+use axum::http::header::USER_AGENT;
+use axum::http::{HeaderMap, StatusCode};
 use cairn_agent::agent::{AgentHandle, EventChannel};
 use cairn_runtime::live::Live;
 use cairn_types::channels::Channel;
@@ -94,6 +95,13 @@ pub struct ApiState {
     pub stopping: watch::Receiver<bool>,
     kill_targets: Arc<stored::KillTargets>,
     cache: cache::ResponseCache,
+}
+
+/// Counts a request as a sign of a running game, unless one of Cairn's commands has sent it.
+fn note_request(live: &Live, headers: &HeaderMap) {
+    if !headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"cairn/")) {
+        live.note_request();
+    }
 }
 
 impl Api {
@@ -217,6 +225,13 @@ impl Api {
                 .detail(format!("channel `{channel}` has never been activated on this node"))
                 .hint("publish a version and roll it out; GET /v1/status reports the progress")
         })
+    }
+
+    /// Counts a request that uses a channel's rules as a sign of a running game.
+    pub(crate) fn note_request(&self, requested: Option<&str>, headers: &HeaderMap) {
+        if let Some(live) = self.channel(requested).ok().and_then(|name| self.agent.live(name)) {
+            note_request(&live, headers);
+        }
     }
 
     pub async fn stopped(&self) {

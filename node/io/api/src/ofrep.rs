@@ -211,6 +211,7 @@ pub async fn single(
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
         let (ctx, live) = FlagContext::read(&api, &bytes)?;
+        crate::note_request(&live, &headers);
         let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::from_eval(&error))?;
         let flag = match live.param_for(&key, ctx.query(&scope)) {
@@ -236,6 +237,7 @@ pub async fn bulk(State(api): State<Api>, headers: HeaderMap, body: Body) -> Res
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
         let (ctx, live) = FlagContext::read(&api, &bytes)?;
+        crate::note_request(&live, &headers);
         let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::from_eval(&error))?;
         Ok::<_, Failure>(flags(&live, &scope, &ctx))

@@ -182,6 +182,7 @@ async fn respond(
     let tag = |live: &Live| scope(live).map(|scope| (live.etag_at(&scope), scope));
     let player = targeting::player(query.player.as_deref().unwrap_or_default())?;
     let time = targeting::time(query.now_ms)?;
+    api.note_request(channel, &request.headers);
     let (read, now_ms) =
         etag::poll_values(api, channel, &request.headers, max_wait, (player, time), tag).await?;
     Ok(match read {

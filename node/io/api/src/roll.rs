@@ -28,6 +28,7 @@ pub async fn roll(
     let bytes = body::read(&headers, body, BODY_BYTES_MAX).await?;
     let request: Request = from_json(&bytes)?;
     let live = api.live(query.channel())?;
+    crate::note_request(&live, &headers);
     let (table, seed) = (request.table.clone(), request.seed.0);
     let request = RollRequest::try_from(request).map_err(|(field, reason)| {
         Problem::bad("bad-value", "invalid value", reason).field(field)

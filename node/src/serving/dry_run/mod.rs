@@ -27,7 +27,16 @@ use running::Running;
 /// Fails if this user could not start the agent, after stopping the one that uses its state directory.
 pub(super) async fn run(args: Args, settings: &Settings) -> Result<(), Failure> {
     owner::check(&args, settings)?;
-    args.state.as_deref().map_or(Ok(()), super::ownership::check)?;
+    match args.state.as_deref().map_or(Ok(()), super::ownership::check) {
+        // Root can use its own files, and the agent may always run as root.
+        Err(Failure { message, hint, .. }) if rustix::process::geteuid().is_root() => {
+            let hint = hint.unwrap_or_default();
+            cairn_cli::output::note(&format!(
+                "warning: {message}\nhint: if the agent runs as that user, {hint}"
+            ));
+        }
+        checked => checked?,
+    }
     let ready_file = args.ready_file.clone();
     // The directories that the agent would have created by each step.
     let mut created = Vec::new();

@@ -227,7 +227,7 @@ fn an_agent_that_ran_as_root_leaves_the_directory_to_its_owner() {
     run(&as_root, "1.0.3", Signal::KILL);
     chown(path("state/cairn.redb"), Some(0), None).unwrap();
     let fix = format!("chown -R {USER}:{USER} state");
-    for (command, code) in [("config", 2), ("doctor", 3)] {
+    for (command, code) in [("config", 0), ("doctor", 3)] {
         cairn()
             .dir(home.path())
             .args(command)
@@ -236,5 +236,6 @@ fn an_agent_that_ran_as_root_leaves_the_directory_to_its_owner() {
             .exits(code)
             .prints(&[&fix]);
     }
+    setpriv.args("config --trust keys --api 127.0.0.1:0").run(flags).exits(2).prints(&[&fix]);
     as_owner.run("").prints(&[&fix]);
 }

@@ -1,11 +1,12 @@
-//! Agents that stop while their games run.
+//! Games that get no changes, because their agent has stopped or does not serve them.
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
+use cairn_sdk::{Reader, Scope, Version};
 use serde_json::json;
 
-use super::{Game, await_games, cluster_with_baseline, publish};
-use crate::control::fixture::{PROD, assert_contains};
+use super::{Game, await_finding, await_games, cluster_with_baseline, publish, request};
+use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, items};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_name_a_stopped_agent_until_it_returns_unless_its_games_ended_first() -> Result<()>
@@ -35,5 +36,89 @@ async fn commands_name_a_stopped_agent_until_it_returns_unless_its_games_ended_f
     stranded.await_state("1.0.0", &["loot"]).await?;
     let unkill = cluster.cli(0)?.json("unkill loot --reason test").await?;
     ensure!(unkill.get("stopped").is_none() && unkill["nodes"] == 2, "{unkill}");
+    Ok(())
+}
+
+/// Returns the hosts that a kill names as stopped.
+async fn named_by_kill(cluster: &Cluster) -> Result<serde_json::Value> {
+    let kill = cluster.cli(0)?.channel(PROD).json("kill loot --reason test").await?;
+    cluster.cli(0)?.channel(PROD).ok("unkill loot --reason test").await?;
+    Ok(kill.get("stopped").cloned().unwrap_or(json!([])))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_game_that_uses_http_counts_as_running_but_monitoring_and_commands_do_not() -> Result<()>
+{
+    let _slot = slot::take();
+    let mut cluster = cluster_with_baseline(&[&[], &[], &[], &[]]).await?;
+    cluster.agents[1].post("/v1/evaluate", json!({"requests": [request(1)]})).await?;
+    cluster.agents[2].post("/ofrep/v1/evaluate/flags", json!({})).await?;
+    cluster.get(4, "/v1/params").await?;
+    for path in ["/v1/ruleset", "/v1/status"] {
+        cluster.get(3, path).await?;
+    }
+    cluster.metric(3, "cairn_members").await?;
+    let command = [("user-agent", "cairn/0.10.0")];
+    cairn_harness::http::send(cluster.agents[3].endpoint()?, "GET", "/v1/params", &command, "")
+        .await?
+        .ok()?;
+    for agent in 1..=4 {
+        cluster.stop(agent).await?;
+    }
+    let named = named_by_kill(&cluster).await?;
+    ensure!(named == json!(["node-1", "node-2", "node-4"]), "{named}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unserved_channel_is_a_finding_but_one_without_a_release_is_not() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = cluster_with_baseline(&[]).await?;
+    cluster.add(Role::SeedsOnly, &[PROD, "hunt/beta"], &[]).await?;
+    cluster.offline_cli().ok("build 1.0.0 --out shipped.bundle").await?;
+    let open = |channel| {
+        let shipped = Version::shipped(&cluster.path("shipped.bundle"), Scope::default())?;
+        anyhow::Ok(Reader::starting_with(shipped, &cluster.path("node-1"), channel)?)
+    };
+    let (_early, misconfigured) = (open("hunt/beta")?, open("hunt/dev")?);
+    await_finding(&cluster, "channel_not_served", &["on node-1 asks for hunt/dev, which"]).await?;
+    misconfigured.close();
+    await_finding(&cluster, "channel_not_served", &[]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_name_a_host_with_another_games_directory_until_its_games_have_moved() -> Result<()>
+{
+    let _slot = slot::take();
+    let root = tempfile::tempdir()?;
+    let [old, new, third] = ["old", "new", "third"].map(|name| root.path().join(name));
+    let mut cluster =
+        cluster_with_baseline(&[&[&format!("CAIRN_GAMES={}", old.display())]]).await?;
+    let restart = async |cluster: &mut Cluster, games: &std::path::Path| {
+        cluster.stop(1).await?;
+        cluster.agents[1].set_variable("CAIRN_GAMES", &games.to_string_lossy());
+        cluster.start(1).await?;
+        named_by_kill(cluster).await
+    };
+    let stranded = eventually(async || Game::open(&old)).await?;
+    await_games(&cluster, 1, true).await?;
+    ensure!(restart(&mut cluster, &old).await? == json!([]));
+    await_games(&cluster, 1, true).await?;
+    // The second restart has no connected game to learn from.
+    for _ in 0..2 {
+        ensure!(restart(&mut cluster, &new).await? == json!(["node-1"]));
+    }
+    ensure!(cluster.status(0).await?["stopped"][0]["returned"] == true);
+
+    stranded.0.close();
+    let moved = eventually(async || Game::open(&new)).await?;
+    eventually(async || {
+        ensure!(items(&cluster.status(0).await?["stopped"]).is_empty());
+        Ok(())
+    })
+    .await?;
+    moved.0.close();
+    await_games(&cluster, 1, false).await?;
+    ensure!(restart(&mut cluster, &third).await? == json!([]));
     Ok(())
 }

@@ -31,9 +31,12 @@ pub(crate) struct Census {
     /// They are not waited for. Releases before 0.9 skip this field.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Vec::is_empty")]
     pub(crate) stopped: Vec<StoppedAgent>,
+    /// The indices of those with [`StoppedAgent::is_observed`]. Releases before 0.10 skip this field.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "Vec::is_empty")]
+    observed: Vec<usize>,
 }
 
-fn appended<'de, D: Deserializer<'de>>(fields: D) -> Result<Vec<StoppedAgent>, D::Error> {
+fn appended<'de, D: Deserializer<'de>, T: Deserialize<'de>>(fields: D) -> Result<Vec<T>, D::Error> {
     Ok(Vec::deserialize(fields).unwrap_or_default())
 }
 
@@ -49,6 +52,9 @@ pub(crate) struct StoppedAgent {
     pub(crate) kills: u64,
     /// The time of the stop since the Unix epoch. It is coarse, so that the census stays the same.
     pub(crate) minute: u64,
+    /// Whether an SDK or a probe showed the games.
+    #[serde(skip)]
+    pub(crate) is_observed: bool,
 }
 
 /// A long-lived member.
@@ -71,13 +77,14 @@ impl Census {
         Census {
             named,
             unnamed: unnamed.into_iter().take(UNNAMED_MAX).collect(),
-            stopped: Vec::new(),
+            ..Census::default()
         }
     }
 
     pub(crate) fn with_stopped(self, mut stopped: Vec<StoppedAgent>) -> Census {
         stopped.truncate(fitting_count(&stopped, STOPPED_BYTES_MAX));
-        Census { stopped, ..self }
+        let observed = (0..stopped.len()).filter(|index| stopped[*index].is_observed).collect();
+        Census { stopped, observed, ..self }
     }
 
     /// Returns whether there is no member to wait for.
@@ -91,7 +98,11 @@ impl Census {
 
     /// Decodes a census. An invalid record counts as empty, and the next census replaces it.
     pub(crate) fn decode(value: &[u8]) -> Census {
-        super::decode(value, VALUE_BYTES_MAX).unwrap_or_default()
+        let mut census: Census = super::decode(value, VALUE_BYTES_MAX).unwrap_or_default();
+        for index in &census.observed {
+            census.stopped.get_mut(*index).into_iter().for_each(|agent| agent.is_observed = true);
+        }
+        census
     }
 }
 
@@ -138,12 +149,18 @@ mod tests {
             version,
             kills: 300,
             minute: 301,
+            is_observed: false,
         };
         let earlier = Census::new(vec![entry(1)], BTreeSet::new());
-        let census = earlier.clone().with_stopped(vec![stopped]);
+        let census = earlier.clone().with_stopped(vec![stopped.clone()]);
         let bytes = crate::golden::golden("census-stopped.bin", &census.encode());
         assert!(bytes.starts_with(&earlier.encode()));
         assert_eq!(Census::decode(&bytes), census);
+
+        let observed = earlier.with_stopped(vec![StoppedAgent { is_observed: true, ..stopped }]);
+        let extended = crate::golden::golden("census-observed.bin", &observed.encode());
+        assert!(extended.starts_with(&bytes));
+        assert_eq!(Census::decode(&extended), observed);
     }
 
     #[test]

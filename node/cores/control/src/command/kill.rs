@@ -9,6 +9,9 @@ use cairn_types::text::sanitize;
 use super::change::Author;
 use crate::records::kill::Kill;
 
+/// Stands for the members that a starting agent may not know yet. It counts as a node that has not confirmed.
+pub(crate) const UNDISCOVERED: &str = "members not discovered yet";
+
 /// Returns the record that disables a rule, a fragment or a parameter's overrides. `known` are the channel's kill switches.
 ///
 /// # Errors
@@ -150,6 +153,11 @@ pub fn progress<'a>(known: &'a Kills, submitted: &Kill) -> Result<&'a KillStatus
             .hint("check the disabled rules with `cairn kill`, then retry if necessary"));
     }
     Ok(current)
+}
+
+/// Returns whether every known node has confirmed, so that only the search for further members remains.
+pub fn awaits_only_discovery(progress: &KillStatus) -> bool {
+    progress.behind == [UNDISCOVERED]
 }
 
 /// Returns the kills that disable nothing in the live version, because it has none of their names.

@@ -25,7 +25,7 @@ mod rollback;
 
 pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT, WITHDRAWN};
 pub use channels::{fleet_channels, is_blank};
-pub use outcome::{Goal, NodeProgress, State, Tally, unreached};
+pub use outcome::{Goal, NodeProgress, State, Tally, absent_at_timeout, unreached};
 pub use release::{Planner, delete, freeze, pause, promote, release, rollback};
 pub use rollback::{
     Caller, abort, previous, receipt, reverted_without_quarantine, rollback_target, unsynchronized,

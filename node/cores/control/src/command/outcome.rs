@@ -90,6 +90,14 @@ impl Tally {
         nodes.chain(empty).chain(joining).chain(self.unreached.clone()).collect()
     }
 
+    /// Call it when the command's timeout has ended. See [`absent_at_timeout`].
+    pub fn end_wait(&mut self, status: &Status, channel: &str) {
+        if let Some(absent) = absent_at_timeout(status, channel) {
+            self.is_joining = false;
+            self.down.extend(absent);
+        }
+    }
+
     /// Describes the pending nodes, and the pinned games of the nodes that have the version.
     pub fn deferrals(&self) -> impl Iterator<Item = String> {
         let nodes = self.nodes.iter().filter(|node| !matches!(node.state, State::Waiting(_)));
@@ -338,6 +346,20 @@ pub fn unreached(status: &Status, channel: &str) -> Option<String> {
         .then(|| format!("every game host is down: {}", name_list(&down)))
 }
 
+/// For a recorded change whose timeout ends before a restarted controller's wait: returns the hosts that it has not
+/// heard from, and that `status` does not list as down. `None` unless a game host of the channel is live, without
+/// which the confirmations prove nothing.
+pub fn absent_at_timeout(status: &Status, channel: &str) -> Option<Vec<String>> {
+    let is_own = status.has_games && status.channels.iter().any(|own| own.channel == channel);
+    let members = || status.members.iter().filter(|member| serves(member, channel));
+    (is_own || members().any(|member| member.alive && member.has_games)).then_some(())?;
+    let mut absent = status.absent.as_ref()?.get(channel).cloned().unwrap_or_default();
+    absent.retain(|absent| {
+        members().all(|member| member.state != MemberState::Down || name(member) != *absent)
+    });
+    Some(absent.iter().map(|name| sanitize(name).into_owned()).collect())
+}
+
 fn serves(member: &MemberStatus, channel: &str) -> bool {
     member.channels.iter().any(|one| one.channel == channel)
 }
@@ -464,6 +486,29 @@ mod tests {
         assert!(!status.members[0].channels.is_empty() && status.fleet_channels().is_empty());
         assert!(goal(false).tally(&status).pending().is_empty());
         assert!(!goal(false).tally(&Status { joining: true, ..status }).pending().is_empty());
+    }
+
+    #[test]
+    fn a_timeout_during_the_wait_for_members_succeeds_only_with_a_live_game_host() {
+        let channel = goal(false).channel;
+        let host = |alive| MemberStatus {
+            alive,
+            has_games: true,
+            channels: vec![MemberChannel::idle(&channel)],
+            ..MemberStatus::default()
+        };
+        let absent = Some([(channel.clone(), vec!["lost".to_owned()])].into());
+        for (members, absent, expected) in [
+            (vec![host(true)], absent.clone(), Some(vec!["lost".to_owned()])),
+            (vec![host(false)], absent.clone(), None),
+            (vec![MemberStatus { has_games: false, ..host(true) }], absent.clone(), None),
+            (vec![], absent, None),
+            // The agent is still joining, or is too old to name the hosts.
+            (vec![host(true)], None, None),
+        ] {
+            let status = Status { members, absent, ..Status::default() };
+            assert_eq!(absent_at_timeout(&status, &channel), expected);
+        }
     }
 
     #[test]

@@ -22,6 +22,8 @@ impl Fleet {
         );
         let missed = self.members.values().filter(|member| member.is_missed());
         assert!(missed.map(|member| &member.node).eq(&self.missed), "the missed members are stale");
+        let stranding = self.members.values().filter(|member| member.has_stranded_games());
+        assert!(stranding.map(|member| &member.node).eq(&self.stranding), "an index is stale");
         let mut counts = BTreeMap::<&str, BTreeMap<u64, usize>>::new();
         for (channel, generation) in self.members.values().flat_map(Member::used_generations) {
             *counts.entry(channel).or_default().entry(generation).or_default() += 1;

@@ -127,10 +127,14 @@ impl Member {
         self.report.as_ref().is_some_and(|report| report.is_leaving)
     }
 
+    fn has_stranded_games(&self) -> bool {
+        self.report.as_ref().is_some_and(|report| !report.stranded_games.is_empty())
+    }
+
     /// Returns whether the member is long-lived, and is lost or has stopped while its games ran.
     pub(crate) fn is_missed(&self) -> bool {
         let is_missed = |report: &Report| match report.is_leaving {
-            true => report.games_left_running().next().is_some(),
+            true => report.games_left_running().next().is_some() || self.has_stranded_games(),
             false => self.live.is_none(),
         };
         !self.is_ephemeral && self.report.as_deref().is_some_and(is_missed)
@@ -158,6 +162,8 @@ pub(crate) struct Fleet {
     priority: BTreeSet<NodeId>,
     /// See [`Member::is_missed`].
     missed: BTreeSet<NodeId>,
+    /// The members that report stranded games.
+    stranding: BTreeSet<NodeId>,
     /// The feature level of each member that has reported one below [`LEVEL`].
     older: BTreeSet<(u8, NodeId)>,
     /// For each channel, the number of members at each generation.
@@ -304,6 +310,7 @@ impl Fleet {
         self.failure_changes += u64::from(member.has_failure());
         self.priority.extend(member.is_priority().then_some(node));
         self.missed.extend(member.is_missed().then_some(node));
+        self.stranding.extend(member.has_stranded_games().then_some(node));
         self.older.extend(member.older_level().map(|level| (level, node)));
         for (channel, generation) in member.used_generations() {
             *self
@@ -361,6 +368,7 @@ impl Fleet {
         self.failure_changes += u64::from(member.has_failure());
         self.priority.remove(node);
         self.missed.remove(node);
+        self.stranding.remove(node);
         if let Some(level) = member.older_level() {
             self.older.remove(&(level, *node));
         }
@@ -398,6 +406,13 @@ impl Fleet {
 
     pub(crate) fn missed(&self) -> impl Iterator<Item = &Member> {
         self.missed.iter().filter_map(|node| self.members.get(node))
+    }
+
+    /// Returns the running members that report stranded games, with their reports.
+    pub(crate) fn stranding(&self) -> impl Iterator<Item = (NodeId, &Report)> {
+        let members = self.stranding.iter().filter_map(|node| self.members.get(node));
+        let running = members.filter(|member| member.live.is_some() && !member.is_leaving());
+        running.filter_map(|member| Some((member.node, member.report.as_deref()?)))
     }
 
     /// Returns the few live members that are controllers, have not reported, or run a release before 0.2.

@@ -12,7 +12,7 @@ use cairn_gossip::{Notice, Rollout};
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
-use cairn_types::reader::ReaderState;
+use cairn_types::reader::{Connections, ReaderState};
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -57,6 +57,20 @@ pub trait Host {
 
     /// Returns what a channel's in-process games have loaded.
     fn readers(&self, _channel: &str) -> Vec<ReaderState> {
+        Vec::new()
+    }
+
+    fn connections(&self, _channel: &str) -> Connections {
+        Connections::default()
+    }
+
+    /// Returns the canonical path of the `--games` directory.
+    fn games_directory(&self) -> Option<&str> {
+        None
+    }
+
+    /// Returns the channels that connected games ask for and this node does not serve, sorted.
+    fn unserved_channels(&self) -> Vec<String> {
         Vec::new()
     }
 

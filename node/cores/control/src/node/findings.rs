@@ -117,6 +117,7 @@ impl Control {
             channels: status.channels.iter().cloned().map(ChannelReport::from).collect(),
             deviations: served.filter_map(|name| Deviation::of(host, name, false)).collect(),
             loading: self.loading(host),
+            unserved_channels: host.unserved_channels(),
             disk_full: facts.cannot_store(),
             disk_hung: facts.disk_hung,
             refusals: self.refusals(now),

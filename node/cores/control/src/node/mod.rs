@@ -3,6 +3,7 @@
 mod findings;
 mod membership;
 mod messages;
+mod own_games;
 mod reporting;
 mod rollouts;
 mod runs;
@@ -132,8 +133,7 @@ pub struct Control {
     ports: Ports,
     dialable: Dialable,
     stopped: stopped::StoppedAgents,
-    /// The channels whose games ran when this node began to stop.
-    running_games: Option<Vec<String>>,
+    own_games: own_games::OwnGames,
     last_scan: scans::Scan,
     leader: Leader,
     election: Election,
@@ -197,7 +197,7 @@ impl Control {
             ports: Ports::default(),
             dialable: Dialable::default(),
             stopped: stopped::StoppedAgents::default(),
-            running_games: None,
+            own_games: own_games::OwnGames::default(),
             last_scan: scans::Scan::default(),
             leader: Leader::default(),
             candidacy: Candidacy::Follower(None),

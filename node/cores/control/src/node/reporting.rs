@@ -80,8 +80,7 @@ impl Control {
         let downloads = self.downloads(replica, &channels, now);
         let usage = self.usage(core, host, now);
         let is_overloaded = self.is_overloaded(replica, now);
-        let running_games =
-            if facts.leaving { self.games_left_running(replica, host) } else { BTreeMap::new() };
+        let own_games = self.report_games(replica, host, &facts, now);
         let former_members = self.update_former_members(now);
         let census = self.save_census(replica, facts.leaving, now);
         let deviations = self.profile.channels.iter().filter_map(|name| {
@@ -114,7 +113,10 @@ impl Control {
             downloads,
             loading: self.loading(host),
             game_zones: host.game_zones(),
-            running_games,
+            running_games: own_games.running,
+            observed_games: own_games.observed,
+            stranded_games: own_games.stranded,
+            unserved_channels: host.unserved_channels(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
             keyless: !facts.has_controller_key,
@@ -188,7 +190,7 @@ impl Control {
         effects.extend(is_awaited.then_some(Effect::Gossip(Input::ExpediteStatus)));
         effects.extend(former_members);
         effects.extend(census);
-        effects.extend(self.save_runs(facts.leaving, now));
+        effects.extend(self.save_runs(replica, host, &facts, now));
         // Sent before the activation: if the version crashes this node, others must know that it was a canary.
         effects.extend(becomes_canary.then_some(Effect::Gossip(Input::FlushStatuses)));
         effects

@@ -6,10 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_games::{Alarm, CleanExits, Counter, Ledger, Membership, Runs, Subject, Verdict, Watch};
 use cairn_gossip::{Replica, Time};
+use cairn_types::reader::Connections;
 use cairn_types::traffic::ProgramRuns;
 use serde::{Deserialize, Serialize};
 
+use super::own_games::Followers;
 use super::{Control, Effect, NodeRole};
+use crate::host::{Facts, Host};
 use crate::report::{Participation, report_interval, take_or_default};
 use crate::timing::RUNS_SAVE_INTERVAL;
 
@@ -42,6 +45,9 @@ struct Saved {
     /// Since 0.9, the clean exits of all records and these follow the other fields, unless there are none.
     #[serde(skip)]
     alarms: BTreeMap<String, Alarm>,
+    /// Since 0.10, they follow those, unless there are none.
+    #[serde(skip)]
+    followers: BTreeMap<String, Followers>,
 }
 
 impl Saved {
@@ -54,10 +60,13 @@ impl Saved {
         // Serialising these types into memory cannot fail.
         let bytes = postcard::to_extend(self, vec![FORMAT]).unwrap_or_default();
         let exits = Vec::from_iter(self.clean_exits().map(|exits| *exits));
-        if self.alarms.is_empty() && exits.iter().all(|exits| *exits == CleanExits::default()) {
-            return bytes;
-        }
-        postcard::to_extend(&(exits, &self.alarms), bytes).unwrap_or_default()
+        let has_exits = exits.iter().any(|exits| *exits != CleanExits::default());
+        let extended = match (self.followers.is_empty(), has_exits || !self.alarms.is_empty()) {
+            (true, false) => return bytes,
+            (true, true) => postcard::to_extend(&(exits, &self.alarms), bytes),
+            (false, _) => postcard::to_extend(&(exits, &self.alarms, &self.followers), bytes),
+        };
+        extended.unwrap_or_default()
     }
 
     fn decode(bytes: &[u8]) -> Option<Saved> {
@@ -65,7 +74,7 @@ impl Saved {
             postcard::take_from_bytes::<Saved>(bytes.strip_prefix(&[FORMAT])?).ok()?;
         let (exits, alarms): (Vec<CleanExits>, _) = take_or_default(&mut rest);
         saved.clean_exits().zip(exits).for_each(|(field, stored)| *field = stored);
-        Some(Saved { alarms, ..saved })
+        Some(Saved { alarms, followers: take_or_default(&mut rest), ..saved })
     }
 }
 
@@ -74,7 +83,10 @@ impl Control {
     pub fn load_runs(&mut self, bytes: &[u8]) -> bool {
         let saved = Saved::decode(bytes);
         let is_intact = saved.is_some() || bytes.is_empty();
-        let Saved { mut own, mut servers, departed, mut alarms } = saved.unwrap_or_default();
+        let Saved { mut own, mut servers, departed, mut alarms, followers } =
+            saved.unwrap_or_default();
+        self.runs.saved.followers.clone_from(&followers);
+        self.own_games.stranded = followers;
         for channel in &self.profile.channels {
             let counter = Counter::resume(own.remove(channel).unwrap_or_default());
             self.runs.counters.insert(channel.clone(), counter);
@@ -91,8 +103,21 @@ impl Control {
         is_intact
     }
 
-    pub(super) fn save_runs(&mut self, is_leaving: bool, now: Time) -> Option<Effect> {
-        if now < self.runs.save_at && !is_leaving {
+    pub(super) fn save_runs(
+        &mut self,
+        replica: &Replica,
+        host: &dyn Host,
+        facts: &Facts,
+        now: Time,
+    ) -> Option<Effect> {
+        // A crash must not lose the fact that there are in-process games.
+        let is_new_follower = |name: &String| {
+            let Connections { in_state, in_shared, .. } = host.connections(name);
+            (in_state || in_shared) && !self.runs.saved.followers.contains_key(name)
+        };
+        let has_new_follower =
+            !replica.config().is_ephemeral && self.profile.channels.iter().any(is_new_follower);
+        if now < self.runs.save_at && !facts.leaving && !has_new_follower {
             return None;
         }
         self.runs.save_at = now.plus(RUNS_SAVE_INTERVAL);
@@ -100,6 +125,7 @@ impl Control {
         let watches = self.runs.watches.iter();
         let saved = Saved {
             own: self.runs.own(),
+            followers: self.followers(replica, host, facts),
             servers: servers.filter(|(_, names)| !names.is_empty()).collect(),
             alarms: watches
                 .clone()
@@ -284,14 +310,30 @@ mod tests {
         let mut ledger = Ledger::default();
         ledger.record(NodeId([7; 16]), "pod-7".into(), runs());
         let mut saved = Saved {
-            alarms: BTreeMap::new(),
             own: [("hunt/prod".into(), runs())].into(),
             servers: [("hunt/prod".into(), ["world".into()].into())].into(),
             departed: [("hunt/beta".into(), ledger)].into(),
+            ..Saved::default()
         };
         let bytes = golden("runs.bin", &saved.encode());
         assert_eq!(Saved::decode(&bytes), Some(saved));
         assert!((0..bytes.len()).all(|length| Saved::decode(&bytes[..length]).is_none()));
+    }
+
+    #[test]
+    fn in_process_games_follow_the_fields_of_0_9() {
+        let games = Followers {
+            directory: Some("/run/cairn/games".into()),
+            version: Some(cairn_merkle::Digest([5; 32])),
+            kills: 601,
+            stopped_ms: Some(602),
+        };
+        let mut saved = Saved { own: [("hunt/prod".into(), runs())].into(), ..Saved::default() };
+        let earlier = saved.encode();
+        saved.followers.insert("hunt/prod".into(), games);
+        let bytes = golden("runs-followers.bin", &saved.encode());
+        assert!(bytes.starts_with(&earlier));
+        assert_eq!(Saved::decode(&bytes), Some(saved));
     }
 
     #[test]

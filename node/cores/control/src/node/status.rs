@@ -40,6 +40,7 @@ impl Control {
         let waited = self.startup.waited(now);
         let durability = self.durability();
         let not_durable = self.durability.findings(&durability, now);
+        let awaits_members = self.awaits_members(now) && !self.startup.is_joining();
         let selector = core.selector();
         let kills = self.kill_progress(host, None, now).into_iter().filter(|kill| kill.off);
         let mut status = Status {
@@ -54,7 +55,10 @@ impl Control {
             durability: Some(durability),
             startup,
             joining: self.is_discovering(now),
-            awaits_members: self.awaits_members(now) && !self.startup.is_joining(),
+            awaits_members,
+            absent: awaits_members
+                .then(|| self.startup.discovery.absent_names(&self.fleet))
+                .flatten(),
             // The replica may refuse a record for good.
             storing_records: base.storing_records && !self.startup.is_overdue(now),
             recovering: matches!(self.profile.start, Start::Rebuilt | Start::Restored)
@@ -358,8 +362,9 @@ impl Control {
                 let games = report.and_then(|report| report.loading.get(&kill.channel));
                 node(member.name(), report.is_some(), games)
             });
-            let unknown =
-                self.is_discovering(now).then(|| ("members not discovered yet".to_owned(), false));
+            let unknown = self
+                .is_discovering(now)
+                .then(|| (crate::command::kill::UNDISCOVERED.to_owned(), false));
             let nodes: Vec<(String, bool)> = own.into_iter().chain(others).chain(unknown).collect();
             let behind =
                 nodes.iter().filter(|(_, confirmed)| !confirmed).map(|(name, _)| name.clone());

@@ -5,16 +5,14 @@ use std::time::Duration;
 
 use cairn_gossip::status::DOWN_RETENTION;
 use cairn_gossip::{NodeId, Replica, Time};
-use cairn_types::liveness::Server;
 use cairn_types::status::StoppedHost;
 
 use super::Control;
 use crate::archive::census::{Census, StoppedAgent};
 use crate::fleet::{Fleet, LiveNodes, Member};
-use crate::host::Host;
 use crate::host::channel::directive;
 use crate::report::Report;
-use crate::timing::STOPPED_GRACE;
+use crate::timing::{STOPPED_GRACE, STOPPED_OVERDUE};
 
 const MINUTE_MS: u64 = 60_000;
 
@@ -76,7 +74,9 @@ impl StoppedAgents {
         let down_ms = member.down.map_or(0, |down| down.downtime(self.now).as_millis() as u64);
         let minute = self.time_ms.saturating_sub(down_ms).div_ceil(MINUTE_MS);
         member.report.iter().flat_map(move |report| {
-            report.games_left_running().map(move |(channel, kills)| StoppedAgent {
+            let running = report.games_left_running();
+            let running = running.filter(|(name, _)| !report.stranded_games.contains_key(*name));
+            let running = running.map(move |(channel, kills)| StoppedAgent {
                 node: member.node,
                 name: report.name.clone(),
                 addr: report.addr.clone(),
@@ -84,36 +84,40 @@ impl StoppedAgents {
                 version: member.active_digest(channel),
                 kills,
                 minute,
-            })
+                is_observed: report.has_observed_games(channel),
+            });
+            running.chain(stranded(member.node, report))
         })
+    }
+
+    /// See [`StoppedHost::overdue`]. The time is exact while a peer lists the agent.
+    fn is_overdue(&self, agent: &StoppedAgent, fleet: &Fleet) -> bool {
+        let down = fleet.get(&agent.node).and_then(|member| member.down);
+        let recorded_ms = self.time_ms.saturating_sub(agent.minute.saturating_mul(MINUTE_MS));
+        let downtime = down.map_or(Duration::ZERO, |down| down.downtime(self.now));
+        agent.is_observed && Duration::from_millis(recorded_ms).max(downtime) >= STOPPED_OVERDUE
     }
 }
 
-/// A server that nothing observes counts as running, unless its files may be those of a game with an SDK.
-fn has_running_games(host: &dyn Host, channel: &str) -> bool {
-    let servers = host.liveness(channel).servers;
-    servers.iter().any(Server::is_running)
-        || host.usage(channel).is_some_and(|usage| !usage.games.is_empty())
-        || host.has_unobserved_server(channel) && servers.iter().all(|server| server.is_probed)
+/// Returns an entry for each channel on which a node reports stranded games.
+fn stranded(node: NodeId, report: &Report) -> impl Iterator<Item = StoppedAgent> {
+    report.stranded_games.iter().map(move |(channel, games)| StoppedAgent {
+        node,
+        name: report.name.clone(),
+        addr: report.addr.clone(),
+        channel: channel.clone(),
+        version: games.version,
+        kills: games.kills,
+        minute: games.stopped_ms.div_ceil(MINUTE_MS),
+        is_observed: true,
+    })
 }
 
 impl Control {
-    /// Notes which games run. The shell calls it before it closes their connections for a graceful stop.
-    pub fn prepare_stop(&mut self, host: &dyn Host) {
-        let running = self.profile.channels.iter().filter(|name| has_running_games(host, name));
-        self.running_games.get_or_insert_with(|| running.cloned().collect());
-    }
-
-    /// Returns [`Report::running_games`]. A sidecar's games end with it.
-    pub(super) fn games_left_running(
-        &mut self,
-        replica: &Replica,
-        host: &dyn Host,
-    ) -> BTreeMap<String, u64> {
-        self.prepare_stop(host);
-        let running =
-            self.running_games.iter().flatten().filter(|_| !replica.config().is_ephemeral);
-        running.map(|name| (name.clone(), self.kills.channel_digest(name))).collect()
+    /// Returns the entries of the agents that run again, but do not reach their games.
+    fn returned(&self) -> impl Iterator<Item = StoppedAgent> {
+        let reports = self.fleet.stranding().chain([(self.profile.node, &self.own)]);
+        reports.flat_map(|(node, report)| stranded(node, report))
     }
 
     pub(super) fn observe_stopped(&mut self, replica: &Replica, time_ms: u64, now: Time) {
@@ -138,7 +142,8 @@ impl Control {
             .fleet
             .missed()
             .flat_map(|member| self.stopped.entries(member))
-            .chain(self.stopped.remembered.clone());
+            .chain(self.stopped.remembered.clone())
+            .chain(self.returned());
         let all = Vec::from_iter(all);
         let mut behind_since = BTreeMap::new();
         for channel in BTreeSet::from_iter(all.iter().map(|agent| &agent.channel)) {
@@ -160,11 +165,41 @@ impl Control {
     }
 
     pub(super) fn stopped_hosts(&self, now: Time) -> Vec<StoppedHost> {
-        let host = |StoppedAgent { node, name, channel, .. }| {
+        let host = |agent: StoppedAgent, returned: bool| {
+            let overdue = self.stopped.is_overdue(&agent, &self.fleet);
+            let StoppedAgent { node, name, channel, .. } = agent;
             let since = self.stopped.behind_since.get(&(node, channel.clone()));
             let behind = since.is_some_and(|since| now.since(*since) >= STOPPED_GRACE);
-            StoppedHost { node: node.to_string(), name, channel, behind }
+            StoppedHost { node: node.to_string(), name, channel, behind, overdue, returned }
         };
-        self.stopped.all(&self.fleet, &self.own).into_iter().map(host).collect()
+        let stopped = self.stopped.all(&self.fleet, &self.own).into_iter();
+        let stopped = stopped.map(|agent| host(agent, false));
+        stopped.chain(self.returned().map(|agent| host(agent, true))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_observed_game_makes_its_agent_overdue_after_five_minutes() {
+        for (is_observed, minutes, expected) in
+            [(true, 4, false), (true, 5, true), (false, 59, false)]
+        {
+            let agent = StoppedAgent {
+                node: NodeId([1; 16]),
+                name: "game-1".into(),
+                addr: "game-1:7601".into(),
+                channel: "hunt/prod".into(),
+                version: None,
+                kills: 0,
+                minute: 100,
+                is_observed,
+            };
+            let all =
+                StoppedAgents { time_ms: (100 + minutes) * MINUTE_MS, ..StoppedAgents::default() };
+            assert_eq!(all.is_overdue(&agent, &Fleet::default()), expected, "{minutes}");
+        }
     }
 }

@@ -23,7 +23,7 @@ mod tagged;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_core::files::Integrity;
@@ -126,6 +126,12 @@ pub(crate) struct Report {
     /// Set while a long-lived node stops: the channels whose games still run, each with the digest of its kill
     /// switches. Not reported before 0.9.
     pub(crate) running_games: BTreeMap<String, u64>,
+    /// Those of these channels whose games an SDK or a probe shows. Not reported before 0.10, like the next two.
+    pub(crate) observed_games: BTreeSet<String>,
+    /// By channel.
+    pub(crate) stranded_games: BTreeMap<String, StrandedGames>,
+    /// See [`Host::unserved_channels`](crate::Host::unserved_channels).
+    pub(crate) unserved_channels: Vec<String>,
 
     // Empty on nodes without the role.
     pub(crate) controller: ControllerReport,
@@ -145,6 +151,16 @@ pub(crate) enum Floor {
     /// A controller presumes a restore, and waits for a node with a settled floor.
     Presumed(u64),
     Settled(u64),
+}
+
+/// In-process games that ran when their agent stopped, and that its present settings do not reach.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StrandedGames {
+    pub(crate) version: Option<Digest>,
+    /// The digest of their channel's kill switches.
+    pub(crate) kills: u64,
+    /// The time of the stop since the Unix epoch.
+    pub(crate) stopped_ms: u64,
 }
 
 /// A difference from a peer that has outlasted its repairs.
@@ -287,6 +303,12 @@ impl Report {
         let connected = self.usage.iter().filter(move |usage| is_older && !usage.games.is_empty());
         let reported = self.running_games.iter().map(|(channel, kills)| (channel, *kills));
         reported.chain(connected.map(|usage| (&usage.channel, self.kills)))
+    }
+
+    /// Returns whether an SDK or a probe showed such games. Before 0.10 only those of an SDK are known.
+    pub(crate) fn has_observed_games(&self, channel: &str) -> bool {
+        self.observed_games.contains(channel)
+            || self.usage.iter().any(|usage| usage.channel == channel && !usage.games.is_empty())
     }
 
     /// Describes the games of a channel that lack the node's kill switches.

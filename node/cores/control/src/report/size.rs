@@ -59,6 +59,7 @@ impl Report {
             let bytes = self.encode_whole();
             if bytes.len() > bytes_max
                 && (self.game_zones.pop().is_some()
+                    || self.unserved_channels.pop().is_some()
                     || self.controller.dialable.pop().is_some()
                     || self.diverged.pop().is_some()
                     || self.controller.disagreements.pop_last().is_some()
@@ -76,6 +77,8 @@ impl Report {
                     || self.deviations.pop_if(|one| !one.is_pinned_canary).is_some()
                     || self.reinstated_keys.pop().is_some()
                     || self.loading.pop_last().is_some()
+                    || self.observed_games.pop_last().is_some()
+                    || self.stranded_games.pop_last().is_some()
                     || self
                         .rollouts
                         .iter_mut()

@@ -27,6 +27,9 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(9, &mut report.running_games);
     visitor.field(10, &mut report.controller.may_aggregate);
     visitor.field(11, &mut report.controller.dialable);
+    visitor.field(12, &mut report.observed_games);
+    visitor.field(13, &mut report.stranded_games);
+    visitor.field(14, &mut report.unserved_channels);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

@@ -7,7 +7,7 @@
 //!
 //! A controller that has lost its census, or whose hosts have all stayed away, waits for [`ANY_HOST`] without a limit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::status::DOWN_RETENTION;
@@ -214,6 +214,23 @@ impl Discovery {
         named.chain(unnamed).collect()
     }
 
+    /// Returns the names of the members that have not appeared so far, by channel. `None` if no census names them.
+    pub(crate) fn absent_names(&self, fleet: &Fleet) -> Option<BTreeMap<String, Vec<String>>> {
+        (self.had_members && !self.awaits_any_host()).then_some(())?;
+        let unnamed = self.absent.iter().flat_map(|absent| &absent.unnamed);
+        let unnamed = unnamed.filter(|channel| fleet.serving(channel).all(Member::is_controller));
+        let mut names =
+            BTreeMap::from_iter(unnamed.map(|channel| {
+                (channel.clone(), vec![self::unnamed(channel, FLEET_WAIT).label()])
+            }));
+        for host in self.absent_hosts() {
+            for channel in &host.channels {
+                names.entry(channel.clone()).or_default().push(host.name.clone());
+            }
+        }
+        Some(names)
+    }
+
     /// Returns the census that follows `last`; `None` while the stored census may be more complete.
     pub(crate) fn census(
         &self,
@@ -327,6 +344,22 @@ mod tests {
         let mut discovery = Discovery::new(true);
         discovery.load(census(&controller(99), members));
         discovery
+    }
+
+    #[test]
+    fn absent_members_are_named_only_from_a_census() {
+        let mut lost = Discovery::new(true);
+        lost.may_be_lost = true;
+        lost.load(Census::default());
+        assert_eq!(lost.absent_names(&fleet(&[agent(1)])), None);
+
+        let mut discovery = successor(&[agent(1), agent(100)]);
+        for (members, count) in [(vec![], 2), (vec![agent(101)], 1)] {
+            assert!(waits(&mut discovery, &members, 1));
+            let names = discovery.absent_names(&fleet(&members)).unwrap().remove("h/p").unwrap();
+            assert!(names.contains(&"n1".to_owned()), "{names:?}");
+            assert_eq!(names.iter().filter(|name| *name != "n99").count(), count, "{names:?}");
+        }
     }
 
     fn waits(discovery: &mut Discovery, members: &[Report], second: u64) -> bool {

@@ -121,7 +121,8 @@ impl Harness {
         self.observe();
         let (log, wall_ms) = (&self.log, START_MS + self.now.as_millis());
         let open = Open { session, subscription, wall_ms };
-        self.consumers.open(open, || log.incarnations.cursor(log.delivered()), log, &mut self.out);
+        let newest = || (log.incarnations.cursor(log.delivered()), false);
+        self.consumers.open(open, newest, log, &mut self.out);
     }
 
     fn observe(&mut self) {

@@ -136,6 +136,12 @@ pub struct StoppedHost {
     pub channel: String,
     /// Whether the games have lacked the channel's version or kill switches for 30 s.
     pub behind: bool,
+    /// Whether an SDK or a probe showed the games, and the stop was at least five minutes ago.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overdue: bool,
+    /// Whether the agent runs again, but with another `--games` directory or without the channel.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub returned: bool,
 }
 
 impl Status {

@@ -45,6 +45,9 @@ pub struct Status {
     /// Whether `joining` is set only because former members have not reconnected.
     #[serde(default)]
     pub awaits_members: bool,
+    /// While `awaits_members` is set, the names of the absent hosts by channel. Agents before 0.10 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub absent: Option<std::collections::BTreeMap<String, Vec<String>>>,
     /// Whether this controller has just started, and is still storing the records that it read from its coordinator.
     #[serde(default)]
     pub storing_records: bool,

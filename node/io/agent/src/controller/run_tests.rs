@@ -291,12 +291,13 @@ async fn transient_publish_failures_are_retried_in_order() {
 
 #[tokio::test]
 async fn skipped_instants_are_reported() {
-    let mut harness = Harness::start(Missed::Skip, 4);
+    let mut harness = Harness::start(Missed::Skip, 9);
     harness.mark_fired(1);
     harness.election.send(Leadership::Leader { term: 1 }).unwrap();
     assert_eq!(harness.next().await, Action::Skipped(3));
-    harness.set_clock(5);
-    harness.expect_published([5]).await;
+    harness.expect_published([5, 6, 7, 8, 9]).await;
+    harness.set_clock(10);
+    harness.expect_published([10]).await;
 }
 
 /// Instants before the checkpoint are not looked up by key, because keys may have expired. The new leader

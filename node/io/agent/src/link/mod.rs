@@ -138,7 +138,7 @@ pub struct Links {
     queued_bytes: Arc<AtomicUsize>,
     refusals: Arc<Refusals>,
     metrics: Arc<Metrics>,
-    accept_task: JoinHandle<()>,
+    accept_task: Option<JoinHandle<()>>,
 }
 
 /// The send queue and connections of one peer. There is no connection while the peer is being dialed.
@@ -165,9 +165,8 @@ struct Dial {
 }
 
 impl Links {
-    /// Starts accepting on `listener`. `hello` is this node's handshake frame, without a proof.
-    pub fn start(
-        listener: TcpListener,
+    /// Only dials, until [`Links::listen`]. `hello` is this node's handshake frame, without a proof.
+    pub fn new(
         hello: Hello,
         identity: Identity,
         credentials: Arc<Credentials>,
@@ -189,8 +188,6 @@ impl Links {
             timeout,
         });
         let refusals = Arc::new(Refusals::new(metrics.clone()));
-        let acceptor =
-            accept::accept(listener, handshaker.clone(), refusals.clone(), events.clone());
         Links {
             own,
             handshaker,
@@ -203,8 +200,22 @@ impl Links {
             queued_bytes: Arc::default(),
             refusals,
             metrics,
-            accept_task: tokio::spawn(acceptor),
+            accept_task: None,
         }
+    }
+
+    pub fn listen(&mut self, listener: TcpListener) {
+        let (handshaker, refusals) = (self.handshaker.clone(), self.refusals.clone());
+        let acceptor = accept::accept(listener, handshaker, refusals, self.events.clone());
+        self.accept_task = Some(tokio::spawn(acceptor));
+    }
+
+    /// Closes every link and abandons every dial. Returns the peers, for which the caller reports `Disconnected`.
+    pub fn close_all(&mut self) -> Vec<Peer> {
+        std::mem::take(&mut self.dials).values().for_each(|dial| dial.task.abort());
+        let links = std::mem::take(&mut self.links);
+        links.values().flat_map(|link| &link.connections).for_each(|open| open.stop.notify_one());
+        links.into_keys().collect()
     }
 
     /// Keeps a link to a peer open, dialing `addr` if there is no link yet.
@@ -588,7 +599,7 @@ impl Links {
 
 impl Drop for Links {
     fn drop(&mut self) {
-        self.accept_task.abort();
+        self.accept_task.iter().for_each(JoinHandle::abort);
         self.dials.values().for_each(|dial| dial.task.abort());
         for handle in self.links.values().flat_map(|link| &link.connections) {
             handle.task.abort();

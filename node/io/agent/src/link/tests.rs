@@ -64,7 +64,8 @@ async fn endpoint(node: u8, limits: LinkLimits) -> Endpoint {
     let hello = hello(&identity, 1, &addr);
     let own = hello.peer();
     let metrics = Arc::new(Metrics::new());
-    let links = Links::start(listener, hello, identity, credentials(1), limits, sender, metrics);
+    let mut links = Links::new(hello, identity, credentials(1), limits, sender, metrics);
+    links.listen(listener);
     Endpoint { links, own, addr, events, inputs: Vec::new() }
 }
 

@@ -6,6 +6,7 @@
 
 #[cfg(unix)]
 mod activation;
+mod connections;
 mod error;
 mod evaluate;
 mod gate_metrics;
@@ -46,6 +47,7 @@ use crate::stage::Loaded;
 
 #[cfg(unix)]
 pub use activation::used_by_older_sdks;
+pub use connections::UnservedGame;
 pub use error::EvalError;
 pub use evaluate::wall_ms;
 pub use evaluate::{EvalRequest, Evaluated, InputValue, Outcome};
@@ -203,6 +205,7 @@ impl LastContact {
 pub struct LiveTable {
     slots: BTreeMap<String, ArcSwapOption<Live>>,
     usage: BTreeMap<String, Arc<ChannelUsage>>,
+    unserved: connections::Unserved,
     changes: watch::Sender<u64>,
     contact: Arc<LastContact>,
     latency: Histogram,
@@ -215,7 +218,8 @@ impl LiveTable {
         let slots = channels.iter().map(|name| (name.clone(), ArcSwapOption::empty())).collect();
         let (changes, contact) = (watch::Sender::new(0), Arc::new(LastContact::new()));
         let usage = |name: &String| (name.clone(), Arc::new(ChannelUsage::new(is_sampling)));
-        LiveTable { slots, usage: channels.iter().map(usage).collect(), changes, contact, latency }
+        let (usage, unserved) = (channels.iter().map(usage).collect(), Default::default());
+        LiveTable { slots, usage, unserved, changes, contact, latency }
     }
 
     /// The live version of every channel that has one.

@@ -11,6 +11,7 @@ use cairn_sdk::report::{Activity, Loaded};
 use cairn_types::text::sanitize;
 use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
 
+use super::connections::Requests;
 use super::liveness::LivenessTracker;
 use super::sample::Sample;
 use super::zones::Zones;
@@ -31,6 +32,7 @@ const FAULT_CHARS_MAX: usize = 512;
 pub struct ChannelUsage {
     pub(super) is_sampling: bool,
     pub(super) zones: Zones,
+    pub(super) requests: Requests,
     state: Mutex<State>,
 }
 
@@ -40,6 +42,8 @@ pub(super) struct State {
     pub(super) games: BTreeMap<u64, (Game, Option<Instant>)>,
     /// By connection, for the games that report it.
     pub(super) loaded: BTreeMap<u64, Loaded>,
+    /// For each connection of an in-process game: whether it came through the `--games` directory.
+    pub(super) in_shared: BTreeMap<u64, bool>,
     /// The last attempt to write the version or the kill switches for games.
     pub(super) changed_at: Option<Instant>,
     last_connection_id: u64,
@@ -85,6 +89,11 @@ impl Presence {
         self.usage.state().games.entry(self.connection).or_default().0 = game;
     }
 
+    /// Records that the game evaluates in process, and whether it follows the `--games` directory.
+    pub fn set_directory(&self, is_shared: bool) {
+        self.usage.state().in_shared.insert(self.connection, is_shared);
+    }
+
     /// Replaces what the game has loaded, unless its zone or shard is invalid.
     pub fn set_loaded(&self, loaded: Loaded) {
         let (zone, shard) = loaded.scope.names();
@@ -128,13 +137,15 @@ impl Drop for Presence {
         let mut state = self.usage.state();
         state.games.remove(&self.connection);
         state.loaded.remove(&self.connection);
+        state.in_shared.remove(&self.connection);
         state.liveness.disconnect(self.connection, Instant::now());
     }
 }
 
 impl ChannelUsage {
     pub(super) fn new(is_sampling: bool) -> ChannelUsage {
-        ChannelUsage { is_sampling, zones: Zones::default(), state: Mutex::default() }
+        let requests = Requests::new(Instant::now());
+        ChannelUsage { is_sampling, zones: Zones::default(), requests, state: Mutex::default() }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {

@@ -28,7 +28,7 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
         });
         let all =
             troubles.chain(loading(report)).chain(deviations(report)).chain(failed_gates(report));
-        all.map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
+        all.chain(unserved(report)).map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
     };
     // Every controller reports the same loops.
     let loops = inputs.reports.iter().flat_map(|(_, report)| &report.controller.pod_loops);
@@ -115,6 +115,18 @@ fn loading(report: &Report) -> impl Iterator<Item = Finding> {
             )
         });
         fault.into_iter().chain(missed).map(|finding| finding.on_channel(channel))
+    })
+}
+
+/// It has no channel, so that it also shows in the status of the channel that the game was meant for.
+fn unserved(report: &Report) -> Option<Finding> {
+    (!report.unserved_channels.is_empty()).then(|| {
+        let (name, channels) = (&report.name, name_list(&report.unserved_channels));
+        Finding::with_fix(
+            Code::ChannelNotServed,
+            &format!("a game on {name} asks for {channels}, which that agent does not serve, so it gets no release or kill"),
+            "correct the game's channel, or add it to the agent's --channel",
+        )
     })
 }
 

@@ -6,8 +6,8 @@ use cairn_gossip::Directive;
 use cairn_gossip::directive::EXTENDED_FORMAT;
 use cairn_types::health::{Code, Finding};
 use cairn_types::status::{
-    FETCH_CODE, MemberChannel, MemberState, MemberStatus, Status, TEMPLATE_CODE, is_reload_fault,
-    is_transient,
+    FETCH_CODE, MemberChannel, MemberState, MemberStatus, Status, StoppedHost, TEMPLATE_CODE,
+    is_reload_fault, is_transient,
 };
 use cairn_types::suggest;
 use cairn_types::text::name_list;
@@ -112,20 +112,41 @@ fn others(Inputs { status, reports, time_ms, .. }: &Inputs<'_>) -> Vec<Finding> 
     status.members.iter().filter_map(finding).collect()
 }
 
-/// Returns one finding for all stopped agents whose games have missed a change, since a scale-in can leave many.
+/// Returns one finding for all stopped agents, since a scale-in can leave many.
 fn stopped(status: &Status) -> Option<Finding> {
-    let behind = status.stopped.iter().filter(|host| host.behind);
-    let hosts = BTreeSet::from_iter(behind.clone().map(|host| (&host.name, &host.node)));
-    let names = Vec::from_iter(hosts.into_iter().map(|(name, _)| name.clone()));
-    let channels = BTreeSet::from_iter(behind.map(|host| host.channel.clone()));
-    let cause = format!(
-        "games may still run without the last change of {}: the agent is STOPPED on {}",
-        name_list(&Vec::from_iter(channels)),
-        name_list(&names)
+    let lists = |filter: fn(&StoppedHost) -> bool| {
+        let all = status.stopped.iter().filter(|host| filter(host));
+        let hosts = BTreeSet::from_iter(all.clone().map(|host| (&host.name, &host.node)));
+        let names = Vec::from_iter(hosts.into_iter().map(|(name, _)| name.clone()));
+        let channels = Vec::from_iter(BTreeSet::from_iter(all.map(|host| host.channel.clone())));
+        (!names.is_empty()).then(|| (name_list(&channels), name_list(&names)))
+    };
+    let behind = lists(|host| host.behind && !host.returned).map(|(channels, names)| {
+        format!("games may still run without the last change of {channels}: the agent is STOPPED on {names}")
+    });
+    let overdue = lists(|host| host.overdue && !host.behind && !host.returned).map(|(channels, names)| {
+        format!(
+            "games may still run, and would miss the next change of {channels}: the agent has been STOPPED \
+             for five minutes or more on {names}"
+        )
+    });
+    let returned = lists(|host| host.returned && (host.behind || host.overdue)).map(|(channels, names)| {
+        format!(
+            "games may still run, and get no changes of {channels}: the agent has returned with another --games \
+             directory, or without their channel, on {names}"
+        )
+    });
+    let mut fixes = Vec::new();
+    fixes.extend((behind.is_some() || overdue.is_some()).then_some("start the agent there"));
+    fixes.extend(
+        returned.is_some().then_some("restore that setting, or restart the games with the new one"),
     );
-    let fix =
-        "start the agent there; if you stop the games instead, this ends an hour after the stop";
-    (!names.is_empty()).then(|| Finding::new(Code::AgentStopped, cause, fix))
+    let fix = format!(
+        "{}; if you stop the games instead, this ends an hour after the stop",
+        fixes.join("; ")
+    );
+    let causes = Vec::from_iter([behind, overdue, returned].into_iter().flatten());
+    (!causes.is_empty()).then(|| Finding::new(Code::AgentStopped, causes.join("; "), fix))
 }
 
 /// Returns the finding for a node's state, if that is a fault.

@@ -1,5 +1,5 @@
 use cairn_games::GameHealth;
-use cairn_types::status::{MemberState, MemberStatus, RELOAD_PENDING_CODE, Rejection};
+use cairn_types::status::{MemberState, MemberStatus, RELOAD_PENDING_CODE, Rejection, StoppedHost};
 
 use super::*;
 use crate::report::{ChannelReport, Divergence, LEVEL, PodLoop, Reachability};
@@ -47,6 +47,28 @@ impl Fleet {
 
 fn id(index: u8) -> NodeId {
     NodeId([index; 16])
+}
+
+#[test]
+fn a_stopped_agent_is_a_warning_once_it_is_behind_or_overdue() {
+    for (behind, overdue, returned, expected) in [
+        (false, false, false, None),
+        (false, false, true, None),
+        (true, true, false, Some("without the last change of h/p: the agent is STOPPED on n9")),
+        (false, true, false, Some("STOPPED for five minutes or more on n9")),
+        (true, false, true, Some("or without their channel, on n9")),
+    ] {
+        let (mut fleet, node, name, channel) =
+            (Fleet::new(), "9".into(), "n9".into(), "h/p".into());
+        fleet.status.stopped = vec![StoppedHost { node, name, channel, behind, overdue, returned }];
+        match (&fleet.lines()[..], expected) {
+            ([], None) => {}
+            ([line], Some(end)) => {
+                assert!(line.starts_with("agent_stopped") && line.ends_with(end), "{line}")
+            }
+            (lines, _) => panic!("{lines:?} instead of {expected:?}"),
+        }
+    }
 }
 
 #[test]

@@ -98,11 +98,7 @@ impl Coordination {
 
     /// Dials the last known peers and reads the registry once, to join the cluster without configured seeds.
     pub(crate) fn read_registry(&mut self, fx: &mut Effects) {
-        let others = self.contacts.seeds().filter(|(node, _)| *node != self.own_record.id);
-        self.seeds.extend(others.cloned());
-        if self.has_seeds() {
-            self.announce_seeds(fx);
-        }
+        self.announce_contacts(fx);
         let (Some(coordinator), archiver) = (self.coordinator.clone(), self.archiver.clone())
         else {
             return;
@@ -119,6 +115,15 @@ impl Coordination {
                 .inspect_err(|error| tracing::info!(%error, "cannot read the node registry"));
             Some(Completion::Registry(nodes.ok()))
         });
+    }
+
+    /// Makes the peers of the previous process seeds.
+    pub(crate) fn announce_contacts(&mut self, fx: &mut Effects) {
+        let others = self.contacts.seeds().filter(|(node, _)| *node != self.own_record.id);
+        self.seeds.extend(others.cloned());
+        if self.has_seeds() {
+            self.announce_seeds(fx);
+        }
     }
 
     pub(crate) fn add_seed(&mut self, node: &NodeRecord, fx: &mut Effects) {

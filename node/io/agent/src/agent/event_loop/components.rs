@@ -11,7 +11,7 @@ use cairn_types::clock::wall_ms;
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
-use cairn_types::reader::ReaderState;
+use cairn_types::reader::{Connections, ReaderState};
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -35,6 +35,7 @@ use crate::agent::state::disk::Disk;
 pub(super) struct Components {
     pub(super) clock: Clock,
     pub(super) live: Arc<LiveTable>,
+    pub(super) games_directory: Option<String>,
     pub(super) disk: Disk,
     pub(super) peers: Peers,
     pub(super) consumers: Consumers,
@@ -113,6 +114,18 @@ impl Host for Components {
 
     fn usage(&self, channel: &str) -> Option<Usage> {
         self.live.load(channel)?.usage()
+    }
+
+    fn connections(&self, channel: &str) -> Connections {
+        self.live.connections(channel)
+    }
+
+    fn games_directory(&self) -> Option<&str> {
+        self.games_directory.as_deref()
+    }
+
+    fn unserved_channels(&self) -> Vec<String> {
+        self.live.unserved_channels()
     }
 
     fn game_zones(&self) -> Vec<String> {

@@ -3,6 +3,7 @@
 mod comparison;
 mod components;
 mod dispatch;
+mod loading;
 mod outputs;
 mod setup;
 mod status;
@@ -75,16 +76,12 @@ impl EventLoop {
         let mut stalled_at = None;
         while self.fx.ended().is_none() {
             let deadlines = [
-                self.timers.next(),
-                self.io.activator.next_retry(),
-                self.barrier.deadline(),
-                self.io.disk.next_poll(),
                 self.io.probes.next_poll(),
                 self.io.surveys.next_poll(self.fx.now()),
                 self.drain.map(|drain| drain.deadline()),
             ];
-            let next =
-                deadlines.into_iter().flatten().fold(self.control.next_poll(&self.core), Time::min);
+            let deadlines = deadlines.into_iter().flatten().chain(self.core_deadlines());
+            let next = deadlines.fold(self.control.next_poll(&self.core), Time::min);
             let sleep = sleeper.until(self.fx.instant(next));
             let (accepts, has_tasks) = (self.io.disk.accepts_input(), !self.fx.tasks().is_empty());
             stalled_at = (!accepts).then(|| stalled_at.unwrap_or_else(|| self.fx.now()));
@@ -149,8 +146,16 @@ impl EventLoop {
         self.fx.ended().cloned().unwrap_or_default()
     }
 
-    /// Runs everything that is due.
-    fn poll(&mut self) {
+    /// Returns the times at which [`EventLoop::poll_core`] has work.
+    fn core_deadlines(&self) -> impl Iterator<Item = Time> + use<> {
+        let (activator, disk) = (&self.io.activator, &self.io.disk);
+        [self.timers.next(), activator.next_retry(), self.barrier.deadline(), disk.next_poll()]
+            .into_iter()
+            .flatten()
+    }
+
+    /// Runs what is due for replication and activation.
+    fn poll_core(&mut self) {
         let now = self.fx.now();
         while let Some(due) = self.timers.due(now) {
             self.input(match due {
@@ -164,6 +169,13 @@ impl EventLoop {
         io.peers.links().set_overload(self.core.replica().overload(fx.now()));
         io.activator.retry(&self.core, self.control.kills(), fx);
         io.kill_switches.poll(self.control.kills(), fx);
+    }
+
+    /// Runs everything that is due.
+    fn poll(&mut self) {
+        let now = self.fx.now();
+        self.poll_core();
+        let (io, fx) = (&mut self.io, &mut self.fx);
         io.probes.poll(&io.live, &io.activator.files, now);
         io.surveys.poll(self.core.replica(), &mut io.peers, fx);
         if now >= self.control.next_poll(&self.core) {
@@ -242,7 +254,7 @@ impl EventLoop {
 
     fn next_input(&mut self) -> Option<Input> {
         loop {
-            if self.fx.take_report_due() {
+            if !self.core.replica().is_loading() && self.fx.take_report_due() {
                 let effects = self.control.report(&self.core, &self.io, self.fx.now());
                 effects.into_iter().for_each(|effect| self.apply(effect));
                 self.update_agenda();

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::agent::control::archive::Archiver;
 use crate::agent::state::fleet_file::FleetFile;
@@ -16,14 +17,14 @@ use cairn_gossip::frame::{PROTOCOL_MAX, PROTOCOL_MIN};
 use cairn_gossip::{Address, Hello, Input, Sign as _, Signature};
 use cairn_runtime::live::LiveTable;
 use cairn_runtime::stage::{Stager, StagerConfig};
-use cairn_store::{StateDir, Store};
+use cairn_store::{StateDir, Store, StoreError};
 use cairn_trust::identity::Verifier;
 use cairn_trust::tls::Credentials;
 use cairn_types::text::with_sources;
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 
 use super::components::Components;
 use super::{EventLoop, Queues};
@@ -57,6 +58,8 @@ use crate::link::{LinkLimits, Links};
 
 /// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
 const LINK_EVENTS_MAX: usize = 256;
+/// A log that is read within this time is not worth connecting twice for.
+const QUICK_READ: Duration = Duration::from_millis(20);
 
 /// An agent that serves its stored versions and takes its games' reports, but has not read its event log yet.
 pub struct Starting {
@@ -71,7 +74,7 @@ impl Starting {
         &self.handle
     }
 
-    /// Reads the event log, and starts the agent. Returns `None` if its database was corrupt, and has been replaced:
+    /// Reads the event log, and takes kill switches and rollbacks meanwhile. Then it starts the agent. Returns `None` if its database was corrupt, and has been replaced:
     /// drop every handle, and open the agent again.
     pub async fn finish(self) -> Result<Option<AgentHandle>, StartError> {
         Ok(self.rest.await?.then_some(self.handle))
@@ -147,8 +150,8 @@ pub(in crate::agent) fn launch(
     );
     activator.serve_stored(&recovered.activations, &kills);
     let mut tasks = JoinSet::new();
-    for (listener, path) in games.listen() {
-        tasks.spawn(Socket { listener, path }.serve(live.clone()));
+    for (listener, path, is_shared) in games.listen() {
+        tasks.spawn(Socket { listener, path, is_shared }.serve(live.clone()));
     }
     let (stopped_tx, stopped) = watch::channel(None);
     let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
@@ -177,14 +180,37 @@ pub(in crate::agent) fn launch(
     let handle = AgentHandle { shared: shared.clone(), events: events.clone() };
 
     let rest = async move {
-        let (verify, sign) = (Box::new((*verifier).clone()), Box::new(identity.clone()));
-        let (core_config, reading) = (core_config(&config, advertised.clone()), store.clone());
         let has_channels = !recovered.replica.channels.is_empty();
-        let core = tokio::task::spawn_blocking(move || {
-            reading.read_events(&mut recovered)?;
-            Ok(cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random()))
+        // Without a stored version nothing is served early, and so nothing can be outdated.
+        let is_serving = recovered.activations.values().any(|records| !records.is_empty());
+        let core_config = core_config(&config, advertised.clone());
+        let keys_of_core = || (Box::new((*verifier).clone()), Box::new(identity.clone()));
+        let records = is_serving.then(|| recovered.clone());
+        let mut reading = tokio::task::spawn_blocking({
+            let (core_config, store, (verify, sign)) =
+                (core_config.clone(), store.clone(), keys_of_core());
+            move || {
+                store.read_events(&mut recovered)?;
+                Ok(cairn_core::Agent::new(core_config, verify, sign, recovered, rand::random()))
+            }
         });
-        let core = match core.await.unwrap_or_else(|error| resume_unwind(error.into_panic())) {
+        let quick = tokio::time::timeout(QUICK_READ, &mut reading).await;
+        let (core, reading) = match (quick, records) {
+            (Ok(read), _) => (joined(read), None),
+            (Err(_), None) => (joined(reading.await), None),
+            (Err(_), Some(records)) => {
+                let (verify, sign) = keys_of_core();
+                let core = cairn_core::Agent::without_log(
+                    core_config,
+                    verify,
+                    sign,
+                    records,
+                    rand::random(),
+                );
+                (Ok(core), Some(reading))
+            }
+        };
+        let core = match core {
             Ok(core) => core,
             Err(error) => {
                 tasks.shutdown().await;
@@ -229,8 +255,7 @@ pub(in crate::agent) fn launch(
             addr: advertised.clone(),
             name: config.name.chars().take(64).collect(),
         };
-        let links = Links::start(
-            listener,
+        let links = Links::new(
             hello,
             identity,
             credentials.clone(),
@@ -243,6 +268,7 @@ pub(in crate::agent) fn launch(
         let clock = Clock::start();
         let io = Components {
             clock,
+            games_directory: shared.games.shared_path(),
             live: live.clone(),
             disk: Disk::new(store.clone(), writer, metrics.clone(), limits.persists_count_max),
             peers: Peers::new(links, fleet, credentials, store.clone(), limits.reads_count_max),
@@ -279,13 +305,13 @@ pub(in crate::agent) fn launch(
             is_leaving: false,
         };
 
-        let profile = Profile {
+        let mut profile = Profile {
             node,
             name: config.name.clone(),
             channels: config.channels.clone(),
             role,
             api,
-            follows_crash: dir.mark_running(),
+            follows_crash: false,
             start,
             expects_hosts: config.expects_hosts,
             metric_gates: config
@@ -299,7 +325,7 @@ pub(in crate::agent) fn launch(
         *fx.tasks() = tasks;
         let mut event_loop = EventLoop {
             core,
-            control: Control::new(profile, kills, clock.now()),
+            control: Control::new(profile.clone(), kills, clock.now()),
             io,
             fx,
             shared: shared.clone(),
@@ -314,6 +340,30 @@ pub(in crate::agent) fn launch(
             outputs: Vec::new(),
             link_inputs: Vec::new(),
         };
+        let mut queues = Queues {
+            events: events_rx,
+            links: crate::link::Inbox::new(links_rx),
+            completions: completions_rx,
+        };
+        shared.games.start(boot, &live, &mut event_loop.fx);
+        if let Some(reading) = reading {
+            match joined(event_loop.run_while_reading(reading, &mut queues).await) {
+                Ok(read) => event_loop.core.adopt_log(read),
+                Err(error) => {
+                    event_loop.stop().await;
+                    Store::reinitialize(error, &dir, node)?;
+                    return Ok(false);
+                }
+            }
+            // Reading a damaged log adds dead letters.
+            event_loop.io.retention = Retention::recover(store.clone(), metrics.clone())?;
+        }
+        // The waits of a start, as for a controller's hosts, begin only now.
+        profile.follows_crash = dir.mark_running();
+        let mut control = Control::new(profile, [], clock.now());
+        std::mem::swap(control.kills_mut(), event_loop.control.kills_mut());
+        event_loop.control = control;
+        event_loop.io.peers.links().listen(listener);
         if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
             event_loop.control.load_census(&census, clock.now());
         }
@@ -326,13 +376,7 @@ pub(in crate::agent) fn launch(
         let starts = cairn_gossip::id::starts(boot);
         tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
         tokio::spawn(async move {
-            let ended = event_loop
-                .run(Queues {
-                    events: events_rx,
-                    links: crate::link::Inbox::new(links_rx),
-                    completions: completions_rx,
-                })
-                .await;
+            let ended = event_loop.run(queues).await;
             tracing::info!(%node, reason = ended.reason, "agent stopped");
             drop(dir);
             // Sent after everything is released, so that the receiver may open the directory again.
@@ -353,9 +397,14 @@ impl EventLoop {
         self.fx.schedule_report();
         self.drive();
         self.io.coordination.read_registry(&mut self.fx);
-        let boot = self.core.replica().own().boot;
-        self.shared.games.start(boot, &self.io.live, &mut self.fx);
     }
+}
+
+/// Returns the result of reading the log, or resumes its panic.
+fn joined(
+    read: Result<Result<cairn_core::Agent, StoreError>, JoinError>,
+) -> Result<cairn_core::Agent, StoreError> {
+    read.unwrap_or_else(|error| resume_unwind(error.into_panic()))
 }
 
 /// Returns the URL at which operators reach an API that listens on `api`. Remote clients must use TLS.

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cairn_runtime::live::{ChannelUsage, Game, LiveTable, Presence};
+use cairn_runtime::live::{ChannelUsage, Game, LiveTable, Presence, UnservedGame};
 use cairn_sdk::report::{BODY_BYTES_MAX, Report};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::UnixStream;
@@ -33,6 +33,15 @@ const PAUSE_FACTOR: u32 = 9;
 pub(crate) struct Socket {
     pub(crate) listener: Listener,
     pub(crate) path: PathBuf,
+    /// Whether it is in the `--games` directory.
+    pub(crate) is_shared: bool,
+}
+
+/// The guards that list one connection's game.
+struct Connection {
+    is_shared: bool,
+    presence: Option<Presence>,
+    unserved: Option<UnservedGame>,
 }
 
 impl Drop for Socket {
@@ -62,12 +71,12 @@ impl Socket {
                 );
             }
             let (live, busy_time) = (live.clone(), busy_time.clone());
+            let mut game = Connection { is_shared: self.is_shared, presence: None, unserved: None };
             connections.spawn(async move {
-                let mut presence = None;
-                if let Err(error) = read(stream, &live, &busy_time, &mut presence).await {
+                if let Err(error) = read(stream, &live, &busy_time, &mut game).await {
                     let kind = error.kind();
                     if !matches!(kind, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) {
-                        presence.iter().for_each(Presence::close);
+                        game.presence.iter().for_each(Presence::close);
                     }
                     tracing::debug!(%error, "a game's report connection ended");
                 }
@@ -80,7 +89,7 @@ async fn read(
     mut stream: UnixStream,
     live: &LiveTable,
     busy_time: &Mutex<Duration>,
-    presence: &mut Option<Presence>,
+    game: &mut Connection,
 ) -> io::Result<()> {
     loop {
         let length = stream.read_u32_le().await? as usize;
@@ -93,17 +102,22 @@ async fn read(
         tokio::time::timeout(FRAME_TIMEOUT, stream.read_exact(&mut body)).await??;
         throttled(busy_time, || {
             Report::decode(&body)
-                .map(|report| report.map(|report| handle_report(report, live, presence)))
+                .map(|report| report.map(|report| handle_report(report, live, game)))
         })
         .await?;
     }
 }
 
-fn handle_report(report: Report, table: &LiveTable, presence: &mut Option<Presence>) {
+fn handle_report(report: Report, table: &LiveTable, connection: &mut Connection) {
+    let Connection { is_shared, presence, unserved } = connection;
     // A game may start with its own rules. It reports again when it switches to this node's.
-    let Some(live) = table.load(&report.game.channel) else { return };
+    let Some(live) = table.load(&report.game.channel) else {
+        *unserved = table.note_unserved(&report.game.channel);
+        return;
+    };
     if presence.is_none() {
         *presence = live.channel_usage().map(ChannelUsage::connect);
+        presence.iter().for_each(|presence| presence.set_directory(*is_shared));
     }
     if let (Some(presence), game) = (presence, &report.game) {
         presence.describe(Game {

@@ -29,7 +29,7 @@ use cairn_sdk::events::api_path;
 use cairn_sdk::kills::kills_path;
 use cairn_sdk::live::{format_record_path, generation_path};
 use cairn_sdk::report::socket_path;
-use cairn_sdk::{Scope, host};
+use cairn_sdk::{Scope, channels, host};
 use cairn_store::{StateDir, StoreError, WRITE_TIMEOUT, Worker};
 use cairn_types::text::with_sources;
 use tokio::net::UnixListener;
@@ -117,14 +117,19 @@ impl Games {
         std::iter::once(&self.state).chain(&self.shared)
     }
 
-    /// Binds the sockets for games' reports.
-    pub(crate) fn listen(&self) -> impl Iterator<Item = (Listener, PathBuf)> {
+    /// Returns the canonical path of the shared directory.
+    pub(crate) fn shared_path(&self) -> Option<String> {
+        self.shared.as_ref().map(|dir| canonical(&dir.root).to_string_lossy().into_owned())
+    }
+
+    /// Binds the sockets for games' reports. Each comes with whether it is in the shared directory.
+    pub(crate) fn listen(&self) -> impl Iterator<Item = (Listener, PathBuf, bool)> {
         self.both().map(|dir| {
             // Games of other users need write permission to connect.
             let mode = if dir.is_shared { 0o666 } else { 0o600 };
             let ((accepting, listener), path) = (Listener::new(None), socket_path(&dir.root));
             dir.keep(path.clone(), Entry::Socket { mode, listener }, false);
-            (accepting, path)
+            (accepting, path, dir.is_shared)
         })
     }
 
@@ -148,7 +153,9 @@ impl Games {
 
     /// Starts the heartbeats of this `boot`. Each directory has its own, because either disk may hang.
     pub(crate) fn start(self: &Arc<Games>, boot: u64, live: &Arc<LiveTable>, fx: &mut Effects) {
+        let channels = channels::encode(boot, &self.channels);
         for dir in self.both() {
+            dir.keep(channels::path(&dir.root), Entry::Text(channels.clone()), false);
             let beats = self.clone().beat(dir.clone(), boot, live.clone(), fx.completions());
             fx.tasks().spawn(beats);
         }
