@@ -374,15 +374,18 @@ impl Agent {
         ready.collect::<Vec<_>>().into_iter().for_each(|(open, _)| self.open(open, out));
     }
 
+    fn is_held(&self, directive: &Directive) -> bool {
+        let mut rollouts = directive.rollout.iter().filter(|_| self.replica.is_loading());
+        rollouts.any(|rollout| rollout.added_by(&self.selector()).is_some())
+    }
+
     fn on_directive(
         &mut self,
         directive: &Directive,
         digest: cairn_merkle::Digest,
         out: &mut Vec<Output>,
     ) {
-        let is_canary =
-            |rollout: &cairn_gossip::Rollout| rollout.added_by(&self.selector()).is_some();
-        if self.replica.is_loading() && directive.rollout.as_ref().is_some_and(is_canary) {
+        if self.is_held(directive) {
             self.held_rollouts.insert(directive.channel.clone(), (directive.clone(), digest));
         } else {
             self.held_rollouts.remove(&directive.channel);
@@ -401,6 +404,7 @@ impl Agent {
                 // The record was validated, so it is not empty and decodes.
                 if let Some(newest) = record.newest()
                     && let Ok(directive) = Directive::decode(&newest.body)
+                    && !self.is_held(&directive)
                 {
                     self.activation.on_accepted(&directive, newest.digest(), out);
                 }

@@ -129,12 +129,15 @@ struct Coverage {
     sequences_count: usize,
     /// The sequences that end in a Helm rollback which no bridge can tell from an upgrade.
     excused_count: usize,
+    /// Without the sequences whose revisions have restarted.
     violated_by_baseline: BTreeSet<Property>,
 }
 
 /// Checks every continuation of up to `length` steps.
 fn explore(world: &World, length: usize, coverage: &mut Coverage) {
-    coverage.violated_by_baseline.extend(world.violated_by_baseline);
+    coverage
+        .violated_by_baseline
+        .extend(world.violated_by_baseline.filter(|_| !world.has_new_first_version));
     let steps = STEPS.iter().filter(|_| length > 0);
     for next in steps.filter_map(|step| world.after(*step)) {
         coverage.sequences_count += 1;

@@ -23,7 +23,7 @@ pub(crate) struct World {
     commits: Vec<(Version, Values)>,
     has_argo: bool,
     /// Whether the revisions were counted from 1 again, with another version than revision 1 had named.
-    has_new_first_version: bool,
+    pub(crate) has_new_first_version: bool,
     /// The number of changes of the object until the bridge runs again.
     downtime: u8,
     system: System,
