@@ -233,6 +233,8 @@ impl Faults {
                 faults.loses_disks = true;
                 // Shorter than it takes to lose every disk that has an event.
                 faults.partition_for = millis(rng, 500, 4_000);
+                // The wait for lost events outlasts a crash, and must end within the time to settle.
+                faults.down_for = faults.down_for.min(Duration::from_secs(8));
             }
             2 => add(&[Fault::BitRot, Fault::FullDisk, Fault::FailedSync, Fault::OutOfMemory]),
             _ => {

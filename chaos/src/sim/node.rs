@@ -241,10 +241,11 @@ fn config(index: usize, count: usize, faults: &Faults, bug: Option<Bug>) -> cair
     if faults.regions {
         return cairn_core::Config::new(gossip);
     }
-    // The timeout must outlast any partition, or an event would look lost. Events are only really lost with
-    // disks, and those runs are too short for the default timeout.
+    // The timeout must outlast any partition, and a crash with the redial after it, or an event would look lost.
+    // Events are only really lost with disks, and those runs are too short for the default timeout.
+    let crash = (faults.down_for + gossip.membership.redial_max) * 3 / 2;
     gossip.publish.context_wait_max = match faults.loses_disks {
-        true => (faults.partition_for * 2).max(Duration::from_secs(10)),
+        true => (faults.partition_for * 2).max(crash).max(Duration::from_secs(10)),
         false => gossip.publish.context_wait_max,
     };
     gossip.publish.publish_waiting_max = 128;
