@@ -146,6 +146,7 @@ mod reads;
 #[doc(hidden)]
 pub mod report;
 mod reporter;
+mod requests;
 mod roll;
 mod runner;
 #[cfg(unix)]
@@ -185,6 +186,7 @@ pub use pity::Pity;
 pub use reader::Reader;
 #[doc(hidden)]
 pub use reporter::name_sdk;
+pub use requests::{REQUEST_TIMEOUT, Request};
 pub use version::Version;
 
 /// The result type of this crate.

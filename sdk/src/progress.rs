@@ -1,24 +1,37 @@
 //! A game's activity, which its thread writes and the reporter reads.
 
+use std::sync::Mutex;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 
+use crate::fork::{Section, lock};
 use crate::report::Activity;
+use crate::requests::Requests;
 
-/// The latest [`Activity`]. It starts as `Quiet`.
 #[derive(Debug, Default)]
-pub(crate) struct Progress(AtomicU32);
+pub(crate) struct Progress {
+    /// The latest [`Activity`]. It starts as `Quiet`.
+    activity: AtomicU32,
+    requests: Mutex<Requests>,
+}
 
 impl Progress {
     #[inline]
     pub(crate) fn set(&self, activity: Activity) {
-        self.0.store(activity as u32, Relaxed);
+        self.activity.store(activity as u32, Relaxed);
+    }
+
+    /// Uses the requests, unless a fork may have left them locked.
+    pub(crate) fn with_requests<T>(&self, with: impl FnOnce(&mut Requests) -> T) -> Option<T> {
+        let _section = Section::checked().ok()?;
+        Some(with(&mut lock(&self.requests)))
     }
 
     /// Returns the code to report. `Active` is reported once; the other states persist.
     pub(crate) fn take(&self) -> u32 {
         let (active, quiet) = (Activity::Active as u32, Activity::Quiet as u32);
-        let (Ok(code) | Err(code)) = self.0.compare_exchange(active, quiet, Relaxed, Relaxed);
+        let (Ok(code) | Err(code)) =
+            self.activity.compare_exchange(active, quiet, Relaxed, Relaxed);
         code
     }
 }

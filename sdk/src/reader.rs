@@ -22,6 +22,7 @@ use crate::map::GenerationWord;
 use crate::progress::Progress;
 use crate::report::Activity;
 use crate::reporter::Reporter;
+use crate::requests::{Request, Requests, Service};
 use crate::socket::Session;
 use crate::{Error, Evaluator, Result, Version, fault, kills, live};
 
@@ -392,7 +393,7 @@ impl Reader {
     pub fn session(&mut self) -> Result<Session> {
         let _section = self.resume()?;
         self.mailbox.needs_pool.store(true, Ordering::Relaxed);
-        Session::new(&self.background.channel, &self.live, &self.background.factory)
+        Session::new(&self.background.channel, &self.live, &self.background.factory, &self.progress)
     }
 
     /// Reports the game's own health check of the pinned version. A failure (`ok` is false) fails this host's
@@ -413,6 +414,22 @@ impl Reader {
     /// [`Reader::tick`], it counts as neither hung nor stuck.
     pub fn idle(&mut self) {
         self.progress.set(Activity::Idle);
+    }
+
+    /// Declares a web service, which is judged by its [requests](Reader::request) instead of its ticks, and is idle
+    /// while none is open. A request is overdue after `timeout`, usually [`REQUEST_TIMEOUT`](crate::REQUEST_TIMEOUT).
+    /// With `has_frames`, the ticks stay observed too, and requests do not update. Pins and forked children share this.
+    pub fn serve_requests(&mut self, timeout: Duration, has_frames: bool) {
+        self.progress.with_requests(|all| all.service = Some(Service { timeout, has_frames }));
+    }
+
+    /// Updates the rules, and begins a request. The first call declares a service, unless [`Reader::serve_requests`] has.
+    pub fn request(&mut self) -> Request {
+        // A forked child starts its own counts here.
+        let _section = self.resume();
+        let service = self.progress.with_requests(Requests::service);
+        let is_changed = service.is_some_and(|one| !one.has_frames) && self.poll().unwrap_or(false);
+        Request::begin(&self.progress, is_changed)
     }
 
     /// Closes the reader and reports an orderly exit, without waiting for the agent. The end of a pin is no exit.

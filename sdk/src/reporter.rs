@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
 
@@ -16,6 +16,7 @@ use crate::progress::Progress;
 use crate::report::{
     Activity, Batch, Count, Game, Loaded, PINS_MAX, Report, TEXT_CHARS_MAX, with_address,
 };
+use crate::requests::Requests;
 
 /// The time between two reports.
 pub(crate) const PERIOD: Duration = Duration::from_millis(500);
@@ -118,6 +119,7 @@ impl Reporter {
     pub(crate) fn resume(&mut self) {
         // The parent reports the counts from before the fork.
         self.meters.iter().for_each(|meter| drop(meter.collect()));
+        self.progress.with_requests(Requests::clear);
         (self.state.game.reader, self.state.game.process) = ids();
         self.is_inherited = false;
         self.pid = std::process::id();
@@ -249,8 +251,12 @@ impl Reporter {
         });
         self.pins.retain(|(_, token)| Arc::strong_count(token) > 1);
         if self.is_counting {
-            let count = self.progress.take();
+            let frames = self.progress.take();
+            #[expect(clippy::disallowed_methods, reason = "a request is overdue in real time")]
+            let taken = self.progress.with_requests(|all| all.take(frames, Instant::now()));
+            let (count, requests) = taken.unwrap_or((frames, [0; 3]));
             let mut last = batches.pop().unwrap_or_default();
+            last.counts.extend(Count::requests(requests));
             last.counts.extend(self.pins.iter().rev().take(PINS_MAX).map(|(pin, _)| pin.clone()));
             last.counts.push(Count { kind: Count::ACTIVITY, name: String::new(), count });
             batches.push(last);

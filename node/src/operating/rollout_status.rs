@@ -153,9 +153,10 @@ pub(super) async fn follow(
         {
             plan = Some(rollout.to_plan().map_err(Failure::internal)?);
             let line = describe(&progress);
-            // The counts of runs change with every match.
-            let state: String =
-                line.split("; ").filter(|part| !part.contains(" crashed, baseline ")).collect();
+            // The counts of runs change with every match, and those of requests all the time.
+            let counts = [" crashed, baseline ", "requests on the canaries: ", "on the baseline: "];
+            let is_count = |part: &str| counts.iter().any(|text| part.contains(text));
+            let state: String = line.split("; ").filter(|part| !is_count(part)).collect();
             if state != last {
                 match format {
                     Format::Json => output::json(&progress)?,

@@ -222,6 +222,11 @@ typedef struct cairn_content cairn_content;
 typedef struct cairn_publisher cairn_publisher;
 
 /**
+ * One request of a web service. Any thread may use it, one at a time, and it may outlive its handle.
+ */
+typedef struct cairn_request cairn_request;
+
+/**
  * The rules of one channel, for one thread of a game. Opened by `cairn_open`, closed by `cairn_close`.
  */
 typedef struct cairn_rules cairn_rules;
@@ -969,6 +974,33 @@ enum cairn_status cairn_content_param_for(const struct cairn_content *content,
                                           int64_t now_ms,
                                           struct cairn_cell *cell,
                                           struct cairn_text *variant);
+
+/**
+ * Declares a web service, which is judged by its requests instead of its ticks, and is idle while none is
+ * open. A request has failed once it is open for `timeout_ms`; 0 means 10,000. With `has_frames`, the ticks
+ * stay observed too, and requests do not update. Pins and forked children share this.
+ */
+enum cairn_status cairn_serve_requests(struct cairn_rules *rules,
+                                       uint32_t timeout_ms,
+                                       bool has_frames);
+
+/**
+ * Updates the rules as `cairn_update` does, and begins a request. The first call declares a service, unless
+ * `cairn_serve_requests` has. On failure, `request` is set to null.
+ */
+enum cairn_status cairn_request_begin(struct cairn_rules *rules,
+                                      bool *changed,
+                                      struct cairn_request **request);
+
+/**
+ * Declares a long poll or a stream, which is never overdue. Accepts null.
+ */
+void cairn_request_long_lived(struct cairn_request *request);
+
+/**
+ * Ends and frees a request. Pass false for a failure, such as a status of 500 and up. Accepts null.
+ */
+void cairn_request_end(struct cairn_request *request, bool ok);
 
 /**
  * Like `cairn_update`, but does not count as the game's progress.

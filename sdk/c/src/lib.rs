@@ -17,6 +17,7 @@ mod content;
 mod events;
 mod exit;
 mod failure;
+mod requests;
 #[cfg(windows)]
 mod resident;
 mod rules;
@@ -29,6 +30,7 @@ pub use content::calls::*;
 pub use events::abi::*;
 pub use events::consumer::*;
 pub use events::publisher::*;
+pub use requests::*;
 pub use rules::cairn_rules;
 pub use session::*;
 pub use targeting::*;

@@ -2,15 +2,17 @@
 
 use std::ops::Range;
 
+use cairn_bundle::image::Image;
 use cairn_bundle::ir::On;
 use cairn_bundle::layout::context_bytes;
 use cairn_bundle::loot::Drop;
+use cairn_bundle::targeting::Query;
 use cairn_merkle::Digest;
 use serde::Serialize;
 
 use super::Packed;
 use crate::report::{Activity, Read};
-use crate::{Decision, Emission};
+use crate::{Decision, Emission, ImageBytes, Page};
 
 /// The protocol's name and version in the `Upgrade` header.
 pub const PROTOCOL: &str = "cairn/1";
@@ -34,6 +36,8 @@ const RESOLVE: u32 = 5;
 pub(super) const DESCRIBE: u32 = 6;
 /// Requests text that is equal for two sessions if their descriptions are.
 pub(super) const IDENTIFY: u32 = 7;
+/// Requests one parameter for a player and a time.
+const PARAM: u32 = 8;
 /// Announces the version that all subsequent responses use.
 pub const VERSION: u32 = 16;
 /// The response to `EVALUATE`.
@@ -46,6 +50,8 @@ pub const REFUSED: u32 = 19;
 const PIECE: u32 = 20;
 /// The response to `RESOLVE`.
 pub const RESOLVED: u32 = 21;
+/// The response to `PARAM`.
+const VALUE: u32 = 22;
 
 /// Status of a successful evaluation.
 const STATUS_OK: u16 = 0;
@@ -61,6 +67,8 @@ pub enum ClientFrame<'a> {
     Roll(&'a str, u32, Packed<'a>),
     /// The time and the player, as text.
     Resolve(i64, &'a str),
+    /// The time, the player and the parameter's name.
+    Param(i64, u64, &'a str),
     /// A trigger, the number of its evaluations that failed in the client, and an error message.
     Failed(&'a str, u32, String),
     /// The game's activity, and its reads since the last such frame.
@@ -73,6 +81,8 @@ pub enum ClientFrame<'a> {
         version: &'a str,
         /// The message of one failed read, or empty.
         message: String,
+        /// The requests that have begun, finished and failed.
+        requests: [u32; 3],
     },
 }
 
@@ -133,10 +143,33 @@ pub fn read(kind: u32, body: &[u8], count_max: usize) -> Result<ClientFrame<'_>,
             }
             let version = body.text()?;
             let message = String::from_utf8_lossy(body.name()?).into_owned();
-            Ok(ClientFrame::Progress { activity, reads, version, message })
+            // Only a service sends them.
+            let requests = [(); 3].map(|()| body.u32().unwrap_or(0));
+            Ok(ClientFrame::Progress { activity, reads, version, message, requests })
+        }
+        PARAM => {
+            let (now_ms, player) =
+                (i64::from_le_bytes(body.array()?), u64::from_le_bytes(body.array()?));
+            Ok(ClientFrame::Param(now_ms, player, body.text()?))
         }
         _ => Err(BadFrame::UnknownKind),
     }
+}
+
+/// Writes the response to [`ClientFrame::Param`]. It is empty unless the parameter has a raw value.
+pub fn write_param(
+    outbox: &mut Vec<u8>,
+    (image, page): (&Image<ImageBytes>, &Page),
+    name: &str,
+    query: Query<'_>,
+) {
+    let mut writer = Writer::new(outbox, VALUE);
+    let resolve = |slot| image.param_for(page, slot, query.or_now(image.targeting().of_slot(slot)));
+    if let Some(found) = image.param_index(name).and_then(resolve) {
+        writer.bytes(&found.value.to_le_bytes());
+        writer.bytes(found.variant.as_bytes());
+    }
+    writer.finish();
 }
 
 struct Reader<'a> {

@@ -13,6 +13,7 @@ use super::frame::{self, ClientFrame, DESCRIBE, IDENTIFY, Writer};
 use super::{Inputs, Listing, Values, VersionInfo, classify};
 use crate::factory::EvaluatorFactory;
 use crate::fork::Section;
+use crate::progress::Progress;
 use crate::report::Read;
 use crate::{Error, Evaluator, Result, Version, fault};
 
@@ -24,6 +25,7 @@ pub struct Session {
     channel: String,
     version: Arc<Version>,
     factory: Arc<EvaluatorFactory>,
+    progress: Arc<Progress>,
     /// `None` only while the session is dropped.
     evaluator: Option<Evaluator>,
     inputs: Inputs,
@@ -45,6 +47,7 @@ impl Session {
         channel: &str,
         version: &Arc<Version>,
         factory: &Arc<EvaluatorFactory>,
+        progress: &Arc<Progress>,
     ) -> Result<Session> {
         let _section = Section::checked()?;
         Ok(Session {
@@ -53,13 +56,14 @@ impl Session {
             inputs: Inputs::new(version),
             version: Arc::clone(version),
             factory: Arc::clone(factory),
+            progress: Arc::clone(progress),
             outbox: Vec::new(),
         })
     }
 
     /// Opens another session of the same version.
     pub fn try_clone(&self) -> Result<Session> {
-        Session::new(&self.channel, &self.version, &self.factory)
+        Session::new(&self.channel, &self.version, &self.factory, &self.progress)
     }
 
     /// Returns the frames that answer a request.
@@ -86,7 +90,8 @@ impl Session {
     }
 
     fn handle(&mut self, request: ClientFrame<'_>) -> std::result::Result<(), Value> {
-        let Session { version, evaluator: Some(evaluator), inputs, outbox, .. } = self else {
+        let Session { version, evaluator: Some(evaluator), inputs, outbox, progress, .. } = self
+        else {
             return Ok(());
         };
         // The version's own meter counts evaluations, their errors and their drops.
@@ -110,7 +115,11 @@ impl Session {
                 let values = if time == 0 { Values::scheduled } else { Values::resolved };
                 frame::write_json(outbox, frame::RESOLVED, &values(version, query));
             }
-            ClientFrame::Resolve(time, _) => {
+            ClientFrame::Param(now_ms @ 0..=INSTANT_MAX, player, name) => {
+                let query = Query { scope: version.scope(), player, now_ms };
+                frame::write_param(outbox, (version.image(), version.page()), name, query);
+            }
+            ClientFrame::Resolve(time, _) | ClientFrame::Param(time, ..) => {
                 let detail = format!("`now_ms` is {time}, outside 0 to {INSTANT_MAX}");
                 return Err(problem("out-of-range", detail, None));
             }
@@ -118,7 +127,8 @@ impl Session {
                 let on = version.image().trigger_named(trigger).map(|one| On::Trigger(one.index));
                 version.meter.iter().for_each(|meter| meter.add_errors(on, count, &message));
             }
-            ClientFrame::Progress { reads, message, .. } => {
+            ClientFrame::Progress { reads, message, requests, .. } => {
+                progress.with_requests(|all| all.add(requests));
                 for (kind, counts) in Read::ALL.into_iter().zip(reads) {
                     version.meter.iter().for_each(|meter| meter.add_reads(kind, counts, &message));
                 }

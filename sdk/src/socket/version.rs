@@ -40,6 +40,8 @@ pub struct VersionInfo<'a, S> {
     reports: bool,
     /// Always true: this agent accepts `PROGRESS` frames.
     progress: bool,
+    /// Always true: this agent accepts `PARAM` frames.
+    param: bool,
     /// Present only if the client requested content.
     #[serde(skip_serializing_if = "Option::is_none")]
     content: Option<Catalog<'a>>,
@@ -178,6 +180,7 @@ impl<'a, S> VersionInfo<'a, S> {
         VersionInfo {
             reports: true,
             progress: true,
+            param: true,
             served,
             zone: query.scope.zone.clone(),
             shard: query.scope.shard.clone(),

@@ -16,6 +16,7 @@ use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 use cairn_types::liveness::{Lag, Liveness, Server};
+use cairn_types::requests::Requests;
 use cairn_types::status::{Rejection, Status};
 
 use super::archive::Archiver;
@@ -82,6 +83,8 @@ pub(super) struct Games {
     pub(super) ended: Vec<Server>,
     pub(super) running: Vec<Server>,
     pub(super) probes: Vec<Probe>,
+    /// The services' requests, by the version that was live.
+    pub(super) requests: BTreeMap<Digest, Requests>,
     /// The first and the last frame of this agent process.
     pub(super) frames: Option<(Time, Time)>,
     /// A version that no game uses, because all are pinned to an earlier one.
@@ -145,7 +148,7 @@ impl Host for SimHost {
     }
 
     fn liveness(&self, channel: &str) -> Liveness {
-        let Games { ended, running, probes, frames, unused_version } = &self.games;
+        let Games { ended, running, probes, frames, unused_version, .. } = &self.games;
         let live = self.serving.get(channel).map(|live| live.digest);
         let lag = live.filter(|_| live == *unused_version).map(|_| Lag::Pinned);
         let elapsed = frames.map(|(_, last)| self.now.since(last)).unwrap_or_default();
@@ -157,6 +160,10 @@ impl Host for SimHost {
         let probed = probes.iter().filter_map(|probe| Some(probe.server(live?, self.now)));
         let servers = ended.iter().cloned().chain(running).chain(probed).collect();
         Liveness { servers, lag, ..Liveness::default() }
+    }
+
+    fn requests(&self, _channel: &str, version: Digest) -> Requests {
+        self.games.requests.get(&version).copied().unwrap_or_default()
     }
 
     fn key_list(&self) -> Notice {

@@ -81,6 +81,7 @@ fn report(flags: u16) -> Report {
             servers: Servers::default(),
             lengths: Lengths::default(),
             integrity: Default::default(),
+            requests: Default::default(),
         }],
         kills: 305,
         addr: "game-1:7601".into(),
@@ -420,6 +421,20 @@ fn report_with_lost_servers_and_clean_exits() {
     let runs = [("hunt/beta".into(), runs()), ("hunt/prod".into(), counted)].into();
     let report = Report { level: 8, rollouts: vec![part], runs, ..Report::default() };
     let bytes = golden("report-losses.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_requests() {
+    let part = report(0).rollouts.remove(0);
+    let canary = cairn_types::requests::Requests { begun: 951, finished: 952, failed: 953 };
+    let requests = cairn_games::RequestCounts { canary, baseline: canary + canary };
+    let report = Report {
+        level: 8,
+        rollouts: vec![Participation { requests, ..part }],
+        ..Report::default()
+    };
+    let bytes = golden("report-requests.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

@@ -5,6 +5,7 @@
 mod inference;
 mod loading;
 pub mod probe;
+mod requests;
 mod runs;
 mod timing;
 
@@ -22,6 +23,7 @@ pub use self::inference::pods::{LastRun, Pods};
 pub use self::inference::presence::Presence;
 pub use self::inference::tally::Tally;
 pub use self::loading::Loading;
+pub use self::requests::{RequestCounts, RequestGate};
 pub use self::runs::alarm::Alarm;
 pub use self::runs::counter::{Counter, Snapshot};
 pub use self::runs::ledger::{Ledger, Membership};

@@ -44,6 +44,7 @@ pub mod problem;
 pub mod query;
 pub mod reader;
 pub mod repair;
+pub mod requests;
 pub mod roll;
 pub mod served;
 pub mod signers;

@@ -15,6 +15,7 @@ fn generate() -> String {
         "content/abi.rs",
         "content/calls.rs",
         "targeting.rs",
+        "requests.rs",
         "session.rs",
         "events/abi.rs",
         "events/publisher.rs",

@@ -9,10 +9,12 @@ use std::time::Duration;
 use cairn_core::files::{Integrity, Reloaders};
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
+use cairn_merkle::Digest;
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::reader::{Connections, ReaderState};
+use cairn_types::requests::Requests;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -92,6 +94,11 @@ pub trait Host {
     /// Returns the progress and the exits of a channel's games.
     fn liveness(&self, _channel: &str) -> Liveness {
         Liveness::default()
+    }
+
+    /// Returns the requests that a channel's services have counted while a recent version was live.
+    fn requests(&self, _channel: &str, _version: Digest) -> Requests {
+        Requests::default()
     }
 
     /// Returns the error rates behind [`Host::failed_gate`].

@@ -105,6 +105,7 @@ fn without_details(new: &Report, old: &Report) -> Option<Report> {
         part.measured.canary = lower_bound(*canary, part.measured.canary)?;
         part.measured.baseline = lower_bound(*baseline, part.measured.baseline)?;
         part.lengths = known.map(|known| known.lengths).unwrap_or_default();
+        part.requests = known.map(|known| known.requests).unwrap_or_default();
         part.measured.confirmed.retain(|nonce| confirmed.contains(nonce));
     }
     Some(record)
@@ -128,6 +129,7 @@ mod tests {
     fn report(generation: u64, game_ms: u64, exits: u64, confirmed: &[u64]) -> Report {
         let canary = Tally { game_ms, exits, ..Tally::default() };
         let part = Participation {
+            requests: Default::default(),
             channel: "h/p".to_owned(),
             generation,
             included: true,

@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_core::files::Integrity;
-use cairn_games::{GameHealth, Lengths, Loading, Measurements, Runs, Servers};
+use cairn_games::{GameHealth, Lengths, Loading, Measurements, RequestCounts, Runs, Servers};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
 use cairn_types::health::Refusal;
@@ -223,6 +223,9 @@ pub(crate) struct Participation {
     /// Not reported before 0.8.
     #[serde(skip)]
     pub(crate) integrity: Integrity,
+    /// Not reported before 0.10.
+    #[serde(skip)]
+    pub(crate) requests: RequestCounts,
 }
 
 /// A node's view of the coordinator.

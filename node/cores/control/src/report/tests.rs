@@ -15,6 +15,7 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
         rejected: None,
     };
     let rollout = |channel| Participation {
+        requests: Default::default(),
         channel,
         generation: 7,
         included: true,

@@ -61,6 +61,7 @@ impl Gates<'_> {
             confirmation,
             self.routine(self.game_coverage()),
             metrics,
+            Verdict::pass(self.roster.requests.summary().unwrap_or_default()),
         ]);
         self.review_withdrawal(self.enforce_deadline(all))
     }
@@ -186,7 +187,7 @@ impl Gates<'_> {
         verdict
     }
 
-    /// Holds the step while a metric gate has no result, and after the bake time until all have passed. A breach
+    /// Holds the step while requests fail, while a metric gate has no result, and after the bake time until all have passed. A breach
     /// is a recorded failure.
     fn metric_gate(&self, is_confirmed: bool) -> Verdict {
         let Inputs { rollout, view, .. } = self.inputs;

@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use cairn_core::files::Integrity;
 use cairn_core::{Agent, StageFault};
-use cairn_games::{Lengths, Measurements, Observation, Servers, Tally};
+use cairn_games::{Lengths, Measurements, Observation, RequestCounts, Servers, Tally};
 use cairn_gossip::{Directive, Rollout, Time};
+use cairn_types::requests::Requests;
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
 use super::{Identity, identity};
@@ -48,6 +49,9 @@ struct LocalState {
     reported_servers: Servers,
     reported_lengths: Lengths,
     reported_evaluations: u32,
+    /// The requests on the new version before this attempt.
+    earlier_requests: Option<Requests>,
+    reported_requests: RequestCounts,
     refreshed_at: Option<Time>,
 }
 
@@ -101,6 +105,11 @@ impl Gatekeeper {
         }
         if is_due {
             part.refreshed_at = Some(now);
+            let canary = host.requests(channel, directive.target.digest);
+            part.reported_requests = RequestCounts {
+                canary: canary.since(*part.earlier_requests.get_or_insert(canary)),
+                baseline: host.requests(channel, rollout.baseline.digest),
+            };
             let sample = host.error_rates(channel).of(rollout.baseline.digest);
             if sample.attempts() > part.reported.baseline_errors.attempts().saturating_mul(2) {
                 part.reported.baseline_errors = sample;
@@ -123,6 +132,7 @@ impl Gatekeeper {
             measured: part.reported.clone(),
             servers: part.reported_servers.clone(),
             lengths: part.reported_lengths,
+            requests: part.reported_requests,
             integrity: part.bake_repair(integrity, rollout, now),
         };
         self.0.insert(channel.to_owned(), (identity, part));

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_games::{Adoption, GameState, Hold, Servers, Tally};
+use cairn_games::{Adoption, GameState, Hold, RequestGate, Servers, Tally};
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::status::Down;
 use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
@@ -40,6 +40,7 @@ pub(super) struct Roster {
     restarts: Restarts,
     pub(super) silence: Silence,
     pub(super) games: GameGates,
+    pub(super) requests: RequestGate,
     pub(super) nodes: Vec<Participant>,
     /// Whether some canary has had an incident.
     pub(super) has_incident: bool,
@@ -64,6 +65,7 @@ impl Roster {
             restarts: Restarts::default(),
             silence: Silence::default(),
             games: GameGates::default(),
+            requests: RequestGate::default(),
             nodes: Vec::new(),
             has_incident: false,
             has_baseline_loss: false,
@@ -110,6 +112,7 @@ impl Roster {
         };
         let mut failures = std::mem::take(&mut assessment.failures);
         failures.extend(self.error_failures(directive, rollout, step, view));
+        failures.extend(self.request_failures(directive, rollout, view));
         // Another node may know too little of the baseline, so only the leader's comparisons are final.
         for (node, (name, reason)) in failures.iter().filter(|_| self.is_restored) {
             self.evidence.record_failure(*node, name, reason);
@@ -248,6 +251,32 @@ impl Roster {
         let bake = Duration::from_millis(rollout.bake_ms.into());
         self.games.runs = view.runs.get(channel).cloned().unwrap_or_default();
         self.games.record(witnesses, self.evidence.baseline, total, is_usable, bake, view.now)
+    }
+
+    /// Records the requests, and returns the canaries that fail by them. Only controllers get the counts in time.
+    fn request_failures(
+        &mut self,
+        directive: &Directive,
+        rollout: &Rollout,
+        view: &View<'_>,
+    ) -> Vec<(NodeId, (String, String))> {
+        let generations = self.first_generation..=directive.generation;
+        let reports = view.reports().filter_map(|(id, report)| {
+            let part = report.rollout(&directive.channel)?;
+            generations.contains(&part.generation).then_some((id, part.requests))
+        });
+        let allowed = f64::from(rollout.gates.error_rate_max) / f64::from(FULL_SHARE);
+        let limits = (allowed, Duration::from_millis(rollout.bake_ms.into()));
+        let evidence = &self.evidence;
+        self.requests.observe(
+            reports,
+            |node| evidence.failures.contains_key(node),
+            limits,
+            view.now,
+        );
+        let failures = self.requests.failures(view.now).filter(|_| view.is_leader);
+        let name = |node| evidence.boots_of(node).next_back().map(|boot| boot.name.clone());
+        failures.map(|(node, reason)| (node, (name(node).unwrap_or_default(), reason))).collect()
     }
 
     /// Returns the canaries without a baseline of their own whose error rate exceeds the fleet's.
@@ -534,6 +563,7 @@ mod tests {
                 rejected: code.map(|code| Rejection { code: code.into(), reason: "full".into() }),
             };
             let part = Participation {
+                requests: Default::default(),
                 channel,
                 generation,
                 included: true,

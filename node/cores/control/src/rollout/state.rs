@@ -35,7 +35,7 @@ pub(super) struct RolloutState {
     pub(super) challenge: Option<Challenge>,
     /// This node's measurements, by the metric gate's name.
     pub(super) gates: BTreeMap<String, GateState>,
-    /// The reasons for which metric gates hold the step, according to the leader.
+    /// The reasons for which metric gates and failed requests hold the step, according to the leader.
     pub(super) gate_holds: Vec<String>,
     edits: EditGate,
 }
@@ -168,7 +168,7 @@ impl RolloutState {
     fn update_gate_holds(&mut self, inputs: Inputs<'_>) {
         let Inputs { directive, rollout, view, health, .. } = inputs;
         let names = &rollout.limits.metric_gates;
-        self.gate_holds = if names.is_empty() || health == Health::Failing {
+        self.gate_holds = if health == Health::Failing {
             Vec::new()
         } else if view.is_leader {
             let challenge = self.nonce();
@@ -180,14 +180,15 @@ impl RolloutState {
                 };
                 Some(format!("waiting for gate {name}: {reason}"))
             };
-            names.iter().filter_map(hold).collect()
+            let requests = self.roster.requests.hold().map(str::to_owned);
+            names.iter().filter_map(hold).chain(requests).collect()
         } else {
             let all =
                 view.fleet.priority_reports().flat_map(|(_, report)| &report.leader.gate_holds);
             let current = all.filter(|step| {
                 step.channel == directive.channel && step.generation == directive.generation
             });
-            current.map(|hold| hold.reason.clone()).take(names.len()).collect()
+            current.map(|hold| hold.reason.clone()).take(names.len() + 1).collect()
         };
     }
 

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use cairn_runtime::live::LiveTable;
+use cairn_types::requests::Requests;
 use cairn_types::traffic::{Counts, Games, Tally};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -25,6 +26,7 @@ impl GameMetrics {
 struct Channel {
     name: String,
     counts: Counts,
+    requests: Requests,
     games: Vec<Games>,
 }
 
@@ -36,6 +38,7 @@ impl Collector for GameMetrics {
             Some(Channel {
                 name: live.channel().to_owned(),
                 counts: live.channel_usage()?.totals(),
+                requests: live.channel_usage()?.request_totals(),
                 games,
             })
         });
@@ -63,6 +66,13 @@ impl Collector for GameMetrics {
             })
         });
         encode_counters(encoder, ("drops", "Drops of the item, whatever their quantity."), drops)?;
+        let services = channels.iter().filter(|one| one.requests != Requests::default());
+        let requests = services.flat_map(|one| {
+            let Requests { begun, finished, failed } = one.requests;
+            [("begun", begun), ("finished", finished), ("failed", failed)]
+                .map(|(state, count)| ([("channel", &*one.name), ("state", state)], count))
+        });
+        encode_counters(encoder, ("game_requests", "Requests in the scope of an SDK."), requests)?;
         for (descriptor, only_stuck) in [
             (("games", "Game processes that are connected through an SDK."), false),
             (("games_stuck", "Game processes that do not follow the live version."), true),

@@ -310,10 +310,21 @@ fn handle_frame(
             };
             frame::write_json(outbox, frame::RESOLVED, &values);
         }
+        ClientFrame::Param(now_ms, player, name) => {
+            let now_ms = targeting::time(Some(now_ms))?.unwrap_or(0);
+            let (live, scope) = (session.live(), session.scope());
+            frame::write_param(
+                outbox,
+                (live.image(), &live.page(scope)),
+                name,
+                Target { scope, player, now_ms },
+            );
+        }
         ClientFrame::Failed(trigger, count, message) => {
             session.live().record_errors(trigger, count, &message)
         }
-        ClientFrame::Progress { activity, reads, version, message } => {
+        ClientFrame::Progress { activity, reads, version, message, requests } => {
+            session.live().record_requests(requests);
             if version == session.live().version() {
                 session.live().record_reads(reads, &message);
             }

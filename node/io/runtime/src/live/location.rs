@@ -53,7 +53,7 @@ impl Live {
     }
 
     /// Returns the parameter values in a scope.
-    pub(super) fn page(&self, scope: &Scope) -> Cow<'_, Page> {
+    pub fn page(&self, scope: &Scope) -> Cow<'_, Page> {
         match scope == self.default_scope() {
             true => Cow::Borrowed(self.loaded.version().page()),
             false => Cow::Owned(self.image().page(scope)),

@@ -24,6 +24,7 @@ mod pity;
 #[cfg(unix)]
 mod preview;
 mod readers;
+mod requests;
 mod roll;
 mod sample;
 mod traffic;

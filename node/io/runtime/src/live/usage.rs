@@ -50,6 +50,7 @@ pub(super) struct State {
     pub(super) used_triggers: BTreeMap<String, Instant>,
     /// Totals since the agent started.
     pub(super) totals: Counts,
+    pub(super) scoped: super::requests::RequestLog,
     pub(super) sample: Sample,
     pub(super) liveness: LivenessTracker,
 }

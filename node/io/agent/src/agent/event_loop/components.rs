@@ -6,12 +6,14 @@ use cairn_control::{Facts, Host};
 use cairn_core::files::{Integrity, Reloaders};
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
+use cairn_merkle::Digest;
 use cairn_runtime::live::LiveTable;
 use cairn_types::clock::wall_ms;
 use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::reader::{Connections, ReaderState};
+use cairn_types::requests::Requests;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -106,6 +108,10 @@ impl Host for Components {
 
     fn has_unobserved_server(&self, channel: &str) -> bool {
         self.probes.has_unobserved(channel, &self.activator.files)
+    }
+
+    fn requests(&self, channel: &str, version: Digest) -> Requests {
+        self.live.requests(channel, version)
     }
 
     fn error_rates(&self, channel: &str) -> ErrorCounts {
