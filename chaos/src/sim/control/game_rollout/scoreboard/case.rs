@@ -16,6 +16,8 @@ pub(super) enum Program {
     Job,
     /// A supervised server with a health probe instead of an SDK.
     Probed,
+    /// A supervised web service with a request scope.
+    Service,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,6 +52,14 @@ pub(super) enum Incident {
     ToleratedLoss,
     /// The players leave before the rollout, and do not return.
     NoPlayers,
+    /// One in a hundred requests fails, on any version.
+    RareFailures,
+    /// The only requests are declared long polls.
+    LongPolls,
+    /// All requests fail on one canary for 4 s.
+    Burst,
+    /// All requests fail on all hosts for 20 s, which is more than half a bake time.
+    ShortOutage,
 }
 
 /// The effect of the new version on a server soon after loading it, on a match in its second half, or on a job.
@@ -66,6 +76,15 @@ pub(super) enum Harm {
     Hang,
     /// The process hangs and recovers, again and again.
     RepeatedHang,
+    /// All of a service's requests fail.
+    AllFail,
+    ThirdFail,
+    /// They hang for good, while health checks finish.
+    HangSome,
+    /// They hang until their clients leave.
+    HangTimeout,
+    /// They hang for good, and fill a pool of workers, so that no more begin.
+    FullPool,
 }
 
 /// One row of the scoreboard.
@@ -129,6 +148,15 @@ impl Case {
                 ..*case
             }));
         }
+        for case in places.map(|place| Case::plain(Program::Service, place)) {
+            use {Harm::*, Incident::*};
+            let incidents = [RareFailures, NoPlayers, LongPolls, Burst, ShortOutage];
+            all.extend(incidents.map(|incident| Case { incident, ..case }));
+            all.extend(
+                [AllFail, ThirdFail, HangSome, HangTimeout, FullPool]
+                    .map(|harm| Case { harm, ..case }),
+            );
+        }
         all.sort_unstable();
         all.dedup();
         all
@@ -139,7 +167,9 @@ impl Case {
         let exit = match program {
             Program::Match | Program::WarmMatch => Exit::Orderly,
             Program::Job => Exit::Zero,
-            Program::Supervised | Program::Unsupervised | Program::Probed => Exit::Signal,
+            Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
+                Exit::Signal
+            }
         };
         Case { program, place, exit, incident: Incident::None, harm: Harm::None }
     }

@@ -16,6 +16,8 @@ use crate::sim::rng::Rng;
 
 const SEATS_PER_HOST: usize = 4;
 const POWER_LOSS: Duration = Duration::from_secs(25);
+const BURST: Duration = Duration::from_secs(4);
+const SHORT_OUTAGE: Duration = Duration::from_secs(20);
 /// The time from a host's start until its first job.
 const FIRST_JOB: Duration = Duration::from_secs(15);
 
@@ -75,6 +77,13 @@ impl Hosts {
                 _ => {}
             }
         }
+        if let Some(process) = &mut fleet.cluster.processes[slot]
+            && let Some(live) = process.host.serving.get(CHANNEL)
+        {
+            for requests in self.seats[slot].iter_mut().filter_map(|seat| seat.serve(frame)) {
+                *process.host.games.requests.entry(live.digest).or_default() += requests;
+            }
+        }
         self.report(fleet, slot, frame);
     }
 
@@ -90,8 +99,18 @@ impl Hosts {
     }
 
     fn frame(&self, fleet: &GameRollout, slot: usize) -> Frame {
+        let now = fleet.cluster.world.now;
+        let failing_for = match self.case.incident {
+            Incident::Burst if slot == CONTROLLERS => BURST,
+            Incident::ShortOutage => SHORT_OUTAGE,
+            _ => Duration::ZERO,
+        };
         Frame {
-            now: fleet.cluster.world.now,
+            now,
+            incident: self.case.incident,
+            is_failing: self
+                .incident_at
+                .is_some_and(|at| (at..at.plus(failing_for)).contains(&now)),
             has_players: self.case.incident != Incident::NoPlayers || self.incident_at.is_none(),
             exposure: fleet.served_duration(slot).filter(|_| fleet.target.digest == self.version),
             normal_exit: self.case.exit,

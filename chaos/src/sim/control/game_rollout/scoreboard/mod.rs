@@ -6,6 +6,7 @@
 mod case;
 mod host;
 mod seat;
+mod service;
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 use cairn_types::liveness::{Server, ServerState};
+use cairn_types::requests::Requests;
 
 use super::super::game::{FRAME, RESTART};
 use super::super::host::is_reached;
-use super::case::{Exit, Harm, Program};
+use super::case::{Exit, Harm, Incident, Program};
+use super::service::Service;
 use crate::sim::rng::Rng;
 
 const MATCH: (Duration, Duration) = (Duration::from_secs(12), Duration::from_secs(24));
@@ -39,6 +41,7 @@ struct Process {
     hung_at: Option<Time>,
     /// The start, or the end of the last hang.
     working_since: Time,
+    service: Service,
 }
 
 /// The surroundings of a seat in one frame.
@@ -49,6 +52,9 @@ pub(super) struct Frame {
     /// The time for which the host has served the version under test.
     pub(super) exposure: Option<Duration>,
     pub(super) normal_exit: Exit,
+    pub(super) incident: Incident,
+    /// Whether the incident fails all requests on this host.
+    pub(super) is_failing: bool,
 }
 
 impl Seat {
@@ -81,7 +87,12 @@ impl Seat {
                 let is_over = process.length.is_some_and(|length| now.since(allocated) >= length);
                 is_over.then_some(frame.normal_exit)
             }
-            Harm::None => None,
+            Harm::None
+            | Harm::AllFail
+            | Harm::ThirdFail
+            | Harm::HangSome
+            | Harm::HangTimeout
+            | Harm::FullPool => None,
             Harm::Signal => Some(Exit::Signal),
             Harm::Error => Some(Exit::Error),
             Harm::ExitZero => Some(Exit::Zero),
@@ -94,11 +105,21 @@ impl Seat {
         }
     }
 
+    /// Returns a service's requests in this frame.
+    pub(super) fn serve(&mut self, frame: Frame) -> Option<Requests> {
+        let process = self.process.as_mut().filter(|_| self.program == Program::Service)?;
+        let (requests, is_stalled) = process.service.run_frame(self.harm, frame, &mut self.rng);
+        process.hung_at = is_stalled.then(|| process.hung_at.unwrap_or(frame.now));
+        Some(requests)
+    }
+
     fn start(&mut self, Frame { now, has_players, .. }: Frame) {
         let length = match self.program {
             Program::Match | Program::WarmMatch => Some(self.rng.duration(MATCH)),
             Program::Job => Some(JOB),
-            Program::Supervised | Program::Unsupervised | Program::Probed => None,
+            Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
+                None
+            }
         };
         let allocated = match self.program {
             Program::WarmMatch => {
@@ -107,8 +128,14 @@ impl Seat {
             _ => Some(now),
         };
         self.turn += usize::from(length.is_some());
-        self.process =
-            Some(Process { started: now, allocated, length, hung_at: None, working_since: now });
+        self.process = Some(Process {
+            started: now,
+            allocated,
+            length,
+            hung_at: None,
+            working_since: now,
+            service: Service::default(),
+        });
     }
 
     /// Ends the process, and schedules the next. Returns what the agent sees of that.
@@ -137,6 +164,7 @@ impl Seat {
             Program::Match => "arena",
             Program::WarmMatch => "match:arena",
             Program::Job => "export",
+            Program::Service => "api",
             Program::Probed => return None,
         };
         let allocated = process.allocated.filter(|_| has_players);
