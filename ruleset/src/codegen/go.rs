@@ -50,6 +50,7 @@ fn head(Head { banner, ruleset, context, hash, has_content, .. }: &Head) -> Stri
             "encoding/binary"
             "fmt"{sdk}
         )
+
         // Schema is the schema hash. Regenerate this file if the loaded version's hash differs.
         const Schema = "{hash}"
 
@@ -90,9 +91,11 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
         const ({constants}
         )
+
         // {names} are the enum's value names, by index.
         var {names} = [...]string{{{values}
         }}
+
         func (value {ident}) String() string {{
             if int(value) < len({names}) {{
                 return {names}[value]
@@ -116,8 +119,9 @@ fn context(def: &Context, types: &mut Scope) -> String {
         r#"// {ident} is the encoded input of the trigger `{name}`.
         type {ident} struct {{
             bytes [{bytes}]byte
-            set uint64
+            set   uint64
         }}
+
         // {trigger} is the trigger's index.
         const {trigger} uint32 = {index}
 
@@ -267,6 +271,7 @@ fn outcome(Outcome { name, quoted, ident, values }: &Outcome, types: &mut Scope)
         "// {ident} is `{name}`.
         type {ident} struct {{{fields}
         }}
+
         // {label} is the label of {ident}.
         const {label} = {quoted}
 

@@ -140,8 +140,13 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             let is_current = std::fs::metadata(path)
                 .is_ok_and(|m| m.len() <= 2 * source.len() as u64)
                 && std::fs::read_to_string(path).is_ok_and(|found| {
-                    found == source
-                        || earlier().is_ok_and(|earlier| found == earlier)
+                    // Before 0.10, Go code had other spacing than gofmt's.
+                    let is_same = |text: &str| match args.lang {
+                        Lang::Go => found.split_whitespace().eq(text.split_whitespace()),
+                        _ => found == text,
+                    };
+                    is_same(&source)
+                        || earlier().is_ok_and(|earlier| is_same(&earlier))
                         || is_equivalent_from_0_5(&found, &source, &schema)
                 });
             current = Some(is_current);

@@ -15,10 +15,10 @@ pub(in crate::codegen) const BACKEND: ContentBackend = ContentBackend {
     ],
     prelude: r#"// expected describes a column at generation time. values lists its enum's values, if any.
         type expected struct {
-            name, spelled string
-            kind cairn.Kind
+            name, spelled  string
+            kind           cairn.Kind
             list, optional bool
-            values []string
+            values         []string
         }
 
         // resolve finds a table and the indexes of its columns, and checks their types.
@@ -165,7 +165,7 @@ fn table(def: &Table, types: &mut Scope) -> String {
     format!(
         "// {ident} is one version of {doc}
         type {ident} struct {{
-            table *cairn.Table
+            table   *cairn.Table
             columns []int
         }}
 
@@ -195,7 +195,7 @@ fn table(def: &Table, types: &mut Scope) -> String {
 
         // {row} is a row of `{name}`.
         type {row} struct {{
-            row cairn.Row
+            row     cairn.Row
             columns []int
         }}{methods}"
     )
