@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os/signal"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -42,7 +43,6 @@ func run(channel, listen, name string) error {
 		return err
 	}
 	defer rules.Close()
-	rules.Idle()
 
 	listener, err := net.Listen("tcp", listen)
 	if err != nil {
@@ -50,7 +50,10 @@ func run(channel, listen, name string) error {
 	}
 	routes := http.NewServeMux()
 	routes.HandleFunc("/wave", func(response http.ResponseWriter, request *http.Request) { wave(rules, response, request) })
-	server := &http.Server{Handler: routes, ReadHeaderTimeout: 10 * time.Second}
+	routes.HandleFunc("/settings", func(response http.ResponseWriter, request *http.Request) { settings(rules, response, request) })
+	routes.Handle("/chest", &chests{rules: rules, misses: map[uint64]cairn.Misses{}})
+	// Canaries are judged by their requests.
+	server := &http.Server{Handler: rules.Middleware(routes), ReadHeaderTimeout: 10 * time.Second}
 	go func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 			log.Fatal(err)
@@ -76,8 +79,6 @@ func run(channel, listen, name string) error {
 
 // wave answers GET /wave?players=N with the number of monsters.
 func wave(rules *cairn.Rules, response http.ResponseWriter, request *http.Request) {
-	// A service has no frames, so it is not hung between requests.
-	defer rules.Idle()
 	players, err := strconv.Atoi(request.URL.Query().Get("players"))
 	if err != nil {
 		http.Error(response, "players must be a number", http.StatusBadRequest)
@@ -93,9 +94,59 @@ func wave(rules *cairn.Rules, response http.ResponseWriter, request *http.Reques
 	for _, outcome := range answer.Outcomes {
 		monsters += outcome.Raw()["monsters"]
 	}
+	reply(response, map[string]any{"monsters": monsters, "version": answer.Version.Version})
+}
+
+// settings answers GET /settings?player=NAME with a parameter, which an audience or an experiment may override.
+func settings(rules *cairn.Rules, response http.ResponseWriter, request *http.Request) {
+	player, err := cairn.PlayerID(request.URL.Query().Get("player"))
+	if err != nil {
+		http.Error(response, err.Error(), http.StatusBadRequest)
+		return
+	}
+	value, variant, err := rules.ParamFor(request.Context(), "monsters_per_player", player, time.Time{})
+	if err != nil {
+		http.Error(response, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	reply(response, map[string]any{value.Name: value.Raw, "variant": variant})
+}
+
+// chests keeps each player's pity counters. A real service stores them with the player's items.
+type chests struct {
+	rules  *cairn.Rules
+	mutex  sync.Mutex
+	misses map[uint64]cairn.Misses
+}
+
+// ServeHTTP answers GET /chest?player=NAME&level=N with the drops.
+func (chests *chests) ServeHTTP(response http.ResponseWriter, request *http.Request) {
+	player, err := cairn.PlayerID(request.URL.Query().Get("player"))
+	level, levelErr := strconv.Atoi(request.URL.Query().Get("level"))
+	if err != nil || levelErr != nil {
+		http.Error(response, "give a player and a level", http.StatusBadRequest)
+		return
+	}
+	chests.mutex.Lock()
+	defer chests.mutex.Unlock()
+	var answer cairn.Answer
+	question := cairn.Question{On: "chest_open", Fields: map[string]any{"level": level}, Seed: rand.Uint64(), Player: player}
+	if err = chests.rules.EvalInto(request.Context(), &answer, cairn.WithMisses(question, chests.misses[player])); err != nil {
+		http.Error(response, err.Error(), http.StatusUnprocessableEntity)
+		return
+	}
+	chests.misses[player] = answer.Misses
+	drops := []cairn.Drop{}
+	for _, outcome := range answer.Outcomes {
+		drops = append(drops, outcome.Drops...)
+	}
+	reply(response, map[string]any{"drops": drops})
+}
+
+func reply(response http.ResponseWriter, body map[string]any) {
 	response.Header().Set("Content-Type", "application/json")
 	// An error means that the client has left.
-	_ = json.NewEncoder(response).Encode(map[string]any{"monsters": monsters, "version": answer.Version.Version})
+	_ = json.NewEncoder(response).Encode(body)
 }
 
 // spawnDragons gets each event once, also across restarts of the agent.

@@ -416,6 +416,39 @@ struct Backend {
     std::string name, reason;
 };
 
+/// One request of a web service, from `Rules::request` until it is destroyed, on any thread. It has failed if an
+/// exception destroys it or its status is 500 and up, unless `set_ok` says otherwise, and once it is overdue.
+class RequestScope {
+public:
+    RequestScope(RequestScope&& other) noexcept
+        : request_(std::exchange(other.request_, nullptr)), status_(other.status_), ok_(other.ok_),
+          changed_(other.changed_) {}
+    RequestScope(const RequestScope&) = delete;
+    RequestScope& operator=(const RequestScope&) = delete;
+    ~RequestScope() {
+        cairn_request_end(request_, ok_.value_or(status_ < 500 && std::uncaught_exceptions() <= exceptions_));
+    }
+
+    /// False if it could not begin; `Rules::error` has the reason.
+    explicit operator bool() const { return request_ != nullptr; }
+    /// What `Rules::update` would have returned when it began.
+    bool is_changed() const { return changed_; }
+    /// Records the HTTP status of the response.
+    void set_status(int status) { status_ = status; }
+    /// Sets the result, whatever the status.
+    void set_ok(bool ok) { ok_ = ok; }
+    /// Declares a long poll or a stream, which is never overdue.
+    void set_long_lived() { cairn_request_long_lived(request_); }
+
+private:
+    friend class Rules;
+    explicit RequestScope(cairn_rules* rules) { cairn_request_begin(rules, &changed_, &request_); }
+    cairn_request* request_ = nullptr;
+    int status_ = 0, exceptions_ = std::uncaught_exceptions();
+    std::optional<bool> ok_;
+    bool changed_ = false;
+};
+
 /// The rules of one channel, for one thread.
 class Rules {
 public:
@@ -475,6 +508,12 @@ public:
     }
     /// Declares that the game stops ticking on purpose. Until the next `tick`, it does not count as hung.
     bool idle() { return cairn_idle(rules_) == CAIRN_OK; }
+    /// Declares a web service, which is judged by its requests; see `cairn_serve_requests`.
+    bool serve_requests(std::uint32_t timeout_ms = 0, bool has_frames = false) {
+        return cairn_serve_requests(rules_, timeout_ms, has_frames) == CAIRN_OK;
+    }
+    /// Updates the rules, and begins a request. The first call declares a service, unless `serve_requests` has.
+    [[nodiscard]] RequestScope request() { return RequestScope(rules_); }
     /// Reports the game's own verdict on the version in effect; a failure fails this host's canary.
     bool signal(bool ok, const char* reason = nullptr) { return cairn_signal(rules_, ok, reason) == CAIRN_OK; }
     /// The version in effect.

@@ -273,6 +273,25 @@ namespace Cairn
             lock (handle) return Follow(Native.cairn_tick(handle, out bool changed), changed);
         }
 
+        /// <summary>Declares a web service, which is judged by its requests instead of its updates, and is idle while
+        /// none is open. A request has failed once it is open for timeoutMs. With hasFrames, the calls of Update stay
+        /// observed too, and requests do not update.</summary>
+        public void ServeRequests(uint timeoutMs = 10000, bool hasFrames = false)
+        {
+            lock (handle) Check(Native.cairn_serve_requests(handle, timeoutMs, hasFrames));
+        }
+
+        /// <summary>Updates the rules, and begins a request, for a using block. The first call declares a service,
+        /// unless ServeRequests has.</summary>
+        public RequestScope Request()
+        {
+            lock (handle)
+            {
+                int status = Native.cairn_request_begin(handle, out bool changed, out IntPtr request);
+                return new RequestScope(request, Follow(status, changed));
+            }
+        }
+
         private bool Follow(int status, bool changed)
         {
             Check(status);
@@ -492,7 +511,7 @@ namespace Cairn
         private Draft Begun()
         {
             if (handle.IsClosed) throw new ObjectDisposedException(nameof(Rules));
-            return bound ?? drafts.Find(handle);
+            return bound ?? drafts.Find();
         }
 
         internal static void Check(int status)
@@ -633,9 +652,10 @@ namespace Cairn
             internal bool IsSuperseded;
             // Another flow has continued it. Otherwise its own flow may still come back to it.
             internal bool IsHandedOver;
-            internal System.Threading.Thread BegunOn;
-            // The handle's count of calls when it began, and at its last call.
-            internal long BegunAt, CalledAt;
+            internal bool IsDecided;
+            // Its number on the handle, and those of the drafts that were open in the flows that started its own.
+            internal long Number;
+            internal long[] Ancestors = Array.Empty<long>();
         }
 
         // The evaluations by name of one handle. The library has one context for each handle, so a draft is
@@ -648,14 +668,11 @@ namespace Cairn
             // would grow with every pin.
             private static readonly System.Threading.AsyncLocal<Draft[]> Flow = new System.Threading.AsyncLocal<Draft[]>();
 
-            // The longest wait for a call that shows that the handle has several callers.
-            private const int RivalWaitMs = 1000;
+            // Older undecided drafts are forgotten, and so are the middle ones of a long line of ancestors.
+            private const int UndecidedMax = 256, AncestorsMax = 16;
 
-            // Older undecided drafts are forgotten.
-            private const int UndecidedMax = 256;
-
-            private long calls;
-            private int waiting;
+            // The drafts that were begun, and those of them that were never decided.
+            private long count, undecidedCount;
             // The drafts that were neither decided nor replaced by their flow's next one, oldest first.
             private readonly List<Draft> undecided = new List<Draft>();
             private Draft latest = new Draft();
@@ -669,34 +686,46 @@ namespace Cairn
 
             internal void Begin(Handle handle, Draft draft)
             {
-                undecided.Remove(Own());
-                CountCall(handle, draft);
-                draft.BegunAt = calls;
+                draft.Number = ++count;
+                Draft own = Own();
+                if (own != null)
+                {
+                    undecided.Remove(own);
+                    draft.Ancestors = own.Ancestors;
+                    if (own.IsOpen)
+                    {
+                        var line = new List<long>(own.Ancestors) { own.Number };
+                        if (line.Count > AncestorsMax) line.RemoveAt(AncestorsMax / 2);
+                        draft.Ancestors = line.ToArray();
+                    }
+                }
                 if (undecided.Count == UndecidedMax) undecided.RemoveAt(0);
                 undecided.Add(draft);
-                draft.BegunOn = System.Threading.Thread.CurrentThread;
                 overlaps = latest.IsOpen && !hasRefused;
                 hasRefused = false;
                 latest = draft;
                 TakeLatest();
                 Restart(handle, draft);
                 draft.IsBegun = draft.IsOpen = true;
+                undecidedCount++;
                 loaded = draft;
             }
 
             // The calling flow's draft, or the one that a sole caller has handed to it.
-            internal Draft Find(Handle handle)
+            internal Draft Find()
             {
                 Draft own = Own();
                 if (own != null && (own.IsOpen || own == latest))
                 {
-                    if (own == latest || AwaitRivals(handle, own)) return own;
+                    if (own == latest || !MayBeAbandoned(own)) return own;
                     throw Refusal();
                 }
                 bool mayBeHandedOver = !isShared && !overlaps && (own == null || latest.IsOpen);
                 bool mayBeOwn = own != null && !own.IsSuperseded;
                 if (mayBeHandedOver && (!mayBeOwn || own.IsHandedOver))
                 {
+                    // The caller may be the owner of an older one.
+                    if (latest.IsDecided && undecidedCount > 0) throw Refusal();
                     latest.IsHandedOver = true;
                     if (own != null) TakeLatest();
                     return latest;
@@ -705,41 +734,15 @@ namespace Cairn
                 throw Refusal();
             }
 
-            // Whether the flow that began this draft may have begun a later one too, which has had no call since
-            // then: in an async method, whose draft its caller does not see, or through a thread that inherits
-            // nothing. Tasks on the pool are callers of their own.
-            private bool MayBeAbandoned(Draft own, long since)
+            // Whether a flow that the draft's own has started has an undecided one. The caller of an async method does
+            // not see that method's draft, and may mean it.
+            private bool MayBeAbandoned(Draft own)
             {
-                var thread = System.Threading.Thread.CurrentThread;
-                bool mayDelegate = own.BegunOn == thread && !thread.IsThreadPoolThread;
-                foreach (Draft rival in undecided)
+                foreach (Draft other in undecided)
                 {
-                    bool isSilent = rival.BegunAt > own.BegunAt && rival.CalledAt <= since;
-                    if (isSilent && (own.IsSuperseded || mayDelegate && rival.BegunOn != thread)) return true;
+                    if (own.IsSuperseded && Array.IndexOf(other.Ancestors, own.Number) >= 0) return true;
                 }
                 return false;
-            }
-
-            // Whether each such draft gets a call during this one. Only two callers can overlap.
-            private bool AwaitRivals(Handle handle, Draft own)
-            {
-                long before = calls;
-                for (int began = Environment.TickCount; MayBeAbandoned(own, before);)
-                {
-                    int left = RivalWaitMs - unchecked(Environment.TickCount - began);
-                    if (left <= 0) return false;
-                    waiting++;
-                    try { System.Threading.Monitor.Wait(handle, left); }
-                    finally { waiting--; }
-                    if (handle.IsClosed) throw new ObjectDisposedException(nameof(Rules));
-                }
-                return true;
-            }
-
-            private void CountCall(Handle handle, Draft draft)
-            {
-                draft.CalledAt = ++calls;
-                if (waiting > 0) System.Threading.Monitor.PulseAll(handle);
             }
 
             private CairnException Refusal()
@@ -766,6 +769,8 @@ namespace Cairn
             internal void Load(Handle handle, Draft draft)
             {
                 undecided.Remove(draft);
+                if (draft.IsBegun && !draft.IsDecided) undecidedCount--;
+                draft.IsDecided = true;
                 Resume(handle, draft);
                 if (loaded == draft) return;
                 foreach (Input input in draft.Inputs) Check(input.Apply(handle));
@@ -777,7 +782,6 @@ namespace Cairn
             private void Resume(Handle handle, Draft draft)
             {
                 if (!draft.IsBegun) throw new CairnException(Status.Refused, "no evaluation was begun: call Begin");
-                CountCall(handle, draft);
                 isShared |= draft != latest;
                 draft.IsOpen = false;
                 if (loaded != draft || loadedBy != System.Threading.Thread.CurrentThread) Restart(handle, draft);
@@ -915,6 +919,8 @@ namespace Cairn
             [DllImport(Library)] internal static extern void cairn_close(IntPtr rules);
             [DllImport(Library)] internal static extern void cairn_release(IntPtr rules, [MarshalAs(UnmanagedType.I1)] bool failed);
             [DllImport(Library)] internal static extern int cairn_idle(Handle rules);
+            [DllImport(Library)] internal static extern int cairn_serve_requests(Handle rules, uint timeoutMs, [MarshalAs(UnmanagedType.I1)] bool hasFrames);
+            [DllImport(Library)] internal static extern int cairn_request_begin(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed, out IntPtr request);
             [DllImport(Library)] internal static extern int cairn_tick(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed);
             [DllImport(Library)] internal static extern int cairn_update(Handle rules, [MarshalAs(UnmanagedType.I1)] out bool changed);
             [DllImport(Library)] internal static extern int cairn_signal(Handle rules, [MarshalAs(UnmanagedType.I1)] bool ok, byte[] reason);
@@ -934,6 +940,43 @@ namespace Cairn
             [DllImport(Library)] internal static extern int cairn_roll(Handle rules, byte[] table, uint count, ulong seed, IntPtr misses, UIntPtr missesCount, out NativeAnswer answer);
             [DllImport(Library)] internal static extern int cairn_roll_begun(Handle rules, byte[] table, uint count, IntPtr misses, UIntPtr missesCount, out NativeAnswer answer);
         }
+    }
+
+    /// <summary>One request of a web service, until it is disposed of. Set Status or Ok at the end of the handler:
+    /// without either, as after an exception, it has failed. It has also failed once it is overdue.</summary>
+    public sealed class RequestScope : IDisposable
+    {
+        private readonly object gate = new object();
+        private IntPtr request;
+
+        internal RequestScope(IntPtr request, bool isChanged)
+        {
+            this.request = request;
+            IsChanged = isChanged;
+        }
+
+        /// <summary>What Rules.Update would have returned when it began.</summary>
+        public bool IsChanged { get; }
+        /// <summary>The HTTP status of the response. From 500, the request has failed.</summary>
+        public int? Status { get; set; }
+        /// <summary>The result, whatever the status.</summary>
+        public bool? Ok { get; set; }
+
+        /// <summary>Declares a long poll or a stream, which is never overdue.</summary>
+        public void SetLongLived() { lock (gate) cairn_request_long_lived(request); }
+
+        /// <summary>Ends the request. Later calls have no effect.</summary>
+        public void Dispose()
+        {
+            lock (gate)
+            {
+                cairn_request_end(request, Ok ?? Status < 500);
+                request = IntPtr.Zero;
+            }
+        }
+
+        [DllImport("cairn")] private static extern void cairn_request_long_lived(IntPtr request);
+        [DllImport("cairn")] private static extern void cairn_request_end(IntPtr request, [MarshalAs(UnmanagedType.I1)] bool ok);
     }
 
     /// <summary>The data tables, plain files, and text and list parameters of one version, from Rules.Pin. Any

@@ -121,8 +121,8 @@ func (engine *engine) report(kind uint32, body []byte) {
 	}
 }
 
-func (engine *engine) reportReads() {
-	engine.report(kindProgress, engine.version.reads.take(appendUint32(nil, activityQuiet), engine.version.Version))
+func (engine *engine) reportCounts(counts requestCounts) {
+	engine.report(kindProgress, counts.appendTo(engine.version.reads.take(appendUint32(nil, activityQuiet), engine.version.Version)))
 }
 
 // retire frees the sessions. Those in use are freed when they are put back.

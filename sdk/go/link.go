@@ -25,6 +25,7 @@ const (
 	kindFailed   = 3
 	kindProgress = 4
 	kindResolve  = 5
+	kindParam    = 8
 	kindVersion  = 16
 	kindAnswers  = 17
 	kindRolled   = 18

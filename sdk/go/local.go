@@ -17,12 +17,16 @@ const pollPeriod = 10 * time.Millisecond
 type follower struct {
 	content  []string
 	activity *uint32
+	requests *requests
 
 	// Held during every call on a handle. Evaluations never take it.
 	mutex   sync.Mutex
 	members map[*Rules]struct{}
 	// By the identity of their version, so that the pins of a version share one.
 	engines map[string]*engine
+	// The last activity of the frames other than quiet, and that of the requests, if it replaces theirs.
+	ofFrames, ofRequests uint32
+	isReplaced           bool
 }
 
 // local is the state of Rules that evaluate in this process.
@@ -42,7 +46,7 @@ type local struct {
 // Attach is used by package native, which opens rules in this process.
 func Attach(handle library.Handle, content []string) (*Rules, error) {
 	activity := activityActive
-	follower := &follower{content: content, activity: &activity, members: map[*Rules]struct{}{}, engines: map[string]*engine{}}
+	follower := &follower{content: content, activity: &activity, requests: newRequests(), members: map[*Rules]struct{}{}, engines: map[string]*engine{}}
 	rules, err := follower.add(handle, nil)
 	if err == nil {
 		go follower.run()
@@ -84,7 +88,7 @@ func (rules *Rules) AgentIsRunning() bool {
 
 // add takes over a handle. For a pin, parent is the engine of the rules that are pinned.
 func (follower *follower) add(handle library.Handle, parent *engine) (*Rules, error) {
-	rules := newRules(follower.activity)
+	rules := newRules(follower.activity, follower.requests)
 	rules.local = &local{follower: follower, isPin: parent != nil, handle: handle}
 	if err := follower.load(rules, parent); err != nil {
 		handle.Close(false)
@@ -107,7 +111,7 @@ func (follower *follower) run() {
 func (follower *follower) poll(isReportDue bool) bool {
 	follower.mutex.Lock()
 	defer follower.mutex.Unlock()
-	activity := atomic.SwapUint32(follower.activity, activityQuiet)
+	activity, counts := follower.takeActivity(isReportDue)
 	for rules := range follower.members {
 		local := rules.local
 		if local.handle.Poll(activity == activityActive) || isReportDue && local.fault != "" {
@@ -119,10 +123,37 @@ func (follower *follower) poll(isReportDue bool) bool {
 	}
 	if isReportDue {
 		for _, engine := range follower.engines {
-			engine.reportReads()
+			engine.reportCounts(counts)
+			counts = requestCounts{}
 		}
 	}
 	return len(follower.members) > 0
+}
+
+// takeActivity returns the activity to pass on. The C library keeps an idle state until the next progress.
+func (follower *follower) takeActivity(isReportDue bool) (uint32, requestCounts) {
+	activity := atomic.SwapUint32(follower.activity, activityQuiet)
+	if activity != activityQuiet {
+		follower.ofFrames = activity
+	}
+	if !isReportDue {
+		if follower.isReplaced {
+			activity = activityQuiet
+		}
+		return activity, requestCounts{}
+	}
+	ofRequests, replaces, counts := follower.requests.take()
+	wasStalling := follower.isReplaced && follower.ofRequests == activityQuiet
+	follower.ofRequests, follower.isReplaced = ofRequests, replaces
+	switch {
+	case replaces && ofRequests == activityQuiet && !wasStalling:
+		activity = activityActive
+	case replaces:
+		activity = ofRequests
+	case wasStalling:
+		activity = follower.ofFrames
+	}
+	return activity, counts
 }
 
 // reload keeps the current version if the handle's cannot be loaded. The C library still applies kill switches to it.
@@ -179,7 +210,7 @@ func (follower *follower) release(identity string) {
 	if engine := follower.engines[identity]; engine != nil {
 		if engine.users--; engine.users == 0 {
 			delete(follower.engines, identity)
-			engine.reportReads()
+			engine.reportCounts(requestCounts{})
 			engine.retire()
 		}
 	}
@@ -249,7 +280,8 @@ func (rules *Rules) endLocally(isFinished, isPanic bool) {
 	defer follower.mutex.Unlock()
 	delete(follower.members, rules)
 	if !local.isPin {
-		local.current().reportReads()
+		_, _, counts := follower.requests.take()
+		local.current().reportCounts(counts)
 	}
 	follower.release(local.identity)
 	switch {

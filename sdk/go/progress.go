@@ -22,7 +22,7 @@ const progressPeriod = 500 * time.Millisecond
 const survival = 2 * time.Second
 
 // Idle declares that the game stops calling Version, Eval and Roll on purpose, as an empty server that
-// hibernates does. Until the next such call, it does not count as hung.
+// hibernates does. Until the next such call, it does not count as hung. A web service uses Middleware instead.
 func (rules *Rules) Idle() { atomic.StoreUint32(rules.activity, activityIdle) }
 
 func (rules *Rules) progressed() {
@@ -46,27 +46,31 @@ func (rules *Rules) reportProgress() {
 		if activity == activityActive {
 			atomic.CompareAndSwapUint32(rules.activity, activityActive, activityQuiet)
 		}
+		ofRequests, replaces, counts := rules.requests.take()
+		if replaces {
+			activity = ofRequests
+		}
 		if link, version := rules.current(); link != nil {
-			link.report(version, activity)
+			link.report(version, activity, counts)
 		}
 	}
 }
 
-// report sends an activity and a version's reads.
-func (link *link) report(version *Version, activity uint32) {
+// report sends an activity, a version's reads and the requests.
+func (link *link) report(version *Version, activity uint32, counts requestCounts) {
 	link.writing <- struct{}{}
 	defer link.unlock()
 	// A periodic report after an orderly exit would turn it into a crash.
 	if version.about.Progress && !link.isFinished {
 		link.isFinished = activity == activityClosed
-		link.write(context.Background(), kindProgress, version.reads.take(appendUint32(nil, activity), version.Version))
+		link.write(context.Background(), kindProgress, counts.appendTo(version.reads.take(appendUint32(nil, activity), version.Version)))
 	}
 }
 
 // reportPromptly reports with a time limit: an agent that does not read must not keep the game from exiting.
 func (link *link) reportPromptly(version *Version, activity uint32) {
 	defer time.AfterFunc(progressPeriod, func() { _ = link.conn.Close() }).Stop()
-	link.report(version, activity)
+	link.report(version, activity, requestCounts{})
 }
 
 // reportLast reports and closes the connection.

@@ -62,6 +62,8 @@ type Rules struct {
 	signalling sync.Mutex
 	// The activity since the last report; accessed atomically. Pins share it.
 	activity *uint32
+	// Pins share them too.
+	requests *requests
 	// Nil unless the rules evaluate in this process.
 	local *local
 
@@ -78,8 +80,8 @@ type Rules struct {
 	alarm *signal
 }
 
-func newRules(activity *uint32) *Rules {
-	return &Rules{activity: activity, closing: make(chan struct{}), linked: make(chan struct{}), changed: make(chan struct{})}
+func newRules(activity *uint32, requests *requests) *Rules {
+	return &Rules{activity: activity, requests: requests, closing: make(chan struct{}), linked: make(chan struct{}), changed: make(chan struct{})}
 }
 
 // Open connects to the agent. It fails if the agent rejects the request or the context ends.
@@ -90,7 +92,7 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 	if options.Address == "" {
 		options.Address = "http://127.0.0.1:7600"
 	}
-	rules := newRules(new(uint32))
+	rules := newRules(new(uint32), newRequests())
 	rules.options = options
 	var err error
 	if rules.game, err = newGameID(); err != nil {
@@ -101,7 +103,7 @@ func Open(ctx context.Context, options Options) (*Rules, error) {
 		return nil, err
 	}
 	rules.version, rules.link = first.version, first
-	first.report(first.version, activityActive)
+	first.report(first.version, activityActive, requestCounts{})
 	go rules.follow(first)
 	go rules.reportProgress()
 	return rules, nil

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"sort"
+	"strconv"
 	"time"
 )
 
@@ -31,6 +33,61 @@ func (rules *Rules) For(ctx context.Context, player string, at time.Time) (*Vers
 	}
 	version.convertChoices()
 	return &version, nil
+}
+
+// ErrNoParam is wrapped by the error of ParamFor if the live version has no such parameter.
+var ErrNoParam = errors.New("no such parameter")
+
+// ParamFor returns one parameter for a player (see PlayerID; 0 for none) at a time (zero for now), and its variant.
+// Unlike For, it resolves nothing else. It waits as Eval does. For text and lists, use For.
+func (rules *Rules) ParamFor(ctx context.Context, name string, player uint64, at time.Time) (Value, string, error) {
+	body := make([]byte, 16, 18+len(name))
+	if !at.IsZero() {
+		binary.LittleEndian.PutUint64(body, uint64(at.UnixMilli()))
+	}
+	binary.LittleEndian.PutUint64(body[8:], player)
+	reply, err := rules.ask(ctx, func(version *Version) (uint32, []byte, error) {
+		if !version.about.Param {
+			return 0, nil, errOlderAgent
+		}
+		return kindParam, appendText(body, name), nil
+	})
+	if err == errOlderAgent {
+		return rules.paramThroughFor(ctx, name, player, at)
+	} else if err != nil {
+		return Value{}, "", err
+	}
+	version := reply.version
+	// A parameter with a scheduled change is only in the values.
+	scheduled := version.about.Values.Params[name]
+	slot, ok := scheduled.slot, scheduled.Form == "one"
+	slot.Name = name
+	if index, isFixed := version.params[name]; isFixed {
+		slot, ok = version.about.Params[index].slot, true
+	}
+	if !version.reads.count(readParam, name, ok && len(reply.body) >= 8) {
+		return Value{}, "", noParam(version, name)
+	}
+	raw := int64(binary.LittleEndian.Uint64(reply.body))
+	return version.value(slot, raw), string(reply.body[8:]), nil
+}
+
+var errOlderAgent = errors.New("the agent or the C library is older than 0.10")
+
+func (rules *Rules) paramThroughFor(ctx context.Context, name string, player uint64, at time.Time) (Value, string, error) {
+	version, err := rules.For(ctx, strconv.FormatUint(player, 10), at)
+	if err != nil {
+		return Value{}, "", err
+	}
+	value, ok := version.Param(name)
+	if !ok {
+		return Value{}, "", noParam(version, name)
+	}
+	return value, version.Variant(name), nil
+}
+
+func noParam(version *Version, name string) error {
+	return fmt.Errorf("%w: `%s` in %s %s, unless it is text or a list", ErrNoParam, name, version.Ruleset, version.Version)
 }
 
 // playerBytesMax keeps a request below the size at which the agent closes the connection.

@@ -119,6 +119,7 @@ type about struct {
 	Content    catalog     `json:"content"`
 	Reports    bool        `json:"reports"`
 	Progress   bool        `json:"progress"`
+	Param      bool        `json:"param"`
 }
 
 type slot struct {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -45,7 +47,18 @@ func measure(count int, evaluate func()) (float64, float64) {
 	for done := 0; done < count; done++ {
 		evaluate()
 	}
-	return (cpuNanos() - before) / float64(count), testing.AllocsPerRun(1_000, evaluate)
+	return (cpuNanos() - before) / float64(count), testing.AllocsPerRun(count/100+1, evaluate)
+}
+
+// best is measure for the fastest of three rounds.
+func best(count int, call func()) (nanos, allocations float64) {
+	nanos = math.Inf(1)
+	for round := 0; round < 3; round++ {
+		var own float64
+		own, allocations = measure(count, call)
+		nanos = math.Min(nanos, own)
+	}
+	return nanos, allocations
 }
 
 func main() {
@@ -74,6 +87,18 @@ func main() {
 	}
 	fmt.Printf("figure: one caller in Go: CPU of game and agent | %.2f µs, %.0f allocations | on the socket = %.1f µs, %.0f allocations (%.0f×) | 5 %% of the socket\n",
 		ours/1e3, allocations[0], theirs/1e3, allocations[1], theirs/ours)
+	one, oneAllocations := best(100_000, func() {
+		if value, _, err := local.ParamFor(ctx, "flag_150", 7, time.Time{}); err != nil || !value.Bool() {
+			panic(err)
+		}
+	})
+	all, _ := best(50, func() { must(local.For(ctx, "7", time.Time{})) })
+	fmt.Printf("figure: one of 300 flags for one player in Go, in process | %.2f µs, %.0f allocations | `For` = %.0f µs (%.0f×) | 5 µs\n",
+		one/1e3, oneAllocations, all/1e3, all/one)
+	request, response := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
+	handler := local.Middleware(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	scope, scopeAllocations := best(500_000, func() { handler.ServeHTTP(response, request) })
+	fmt.Printf("figure: the request scope in Go | %.2f µs, %.0f allocations | | 1 µs\n", scope/1e3, scopeAllocations)
 	remote.Finish()
 	local.Finish()
 }

@@ -17,6 +17,16 @@ fn main() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let (path, cairn) = (folder.path(), Cli::new(common::under_test()).dir(folder.path()));
     cairn.ok("init my-game");
+    let flag = |number| {
+        format!(
+            "param \"flag_{number}\" {{\ntype = bool\ndefault = false\nexternal = true\noverride {{\naudience = testers\nvalue = true\n}}\n}}\n"
+        )
+    };
+    let flags = String::from_iter((0..300).map(flag));
+    fs::write(
+        path.join("my-game/flags.rules.hcl"),
+        format!("audience \"testers\" {{ players = [7] }}\n{flags}"),
+    )?;
     fs::create_dir(path.join("mygame"))?;
     cairn.ok("codegen my-game --lang go --out mygame/mygame.go");
     let dev = cairn.args("dev my-game --nodes 1 --ready-file").serve(&[path.join("ready.json")]);

@@ -12,6 +12,7 @@ export { Problem } from "./link.js";
 export { type Event, Publisher, PublishError, type PublisherOptions } from "./publisher.js";
 export { playerId } from "./player.js";
 export type { Asked, Context, Misses, Plain, Question } from "./question.js";
+export type { RequestScope, ServiceOptions } from "./requests.js";
 export { open, type Options, type Roll, Rules } from "./rules.js";
 export { type Delivery, type Gap, type Message, type Subscribed } from "./stream.js";
 export { type Cell, type CellKind, type Column, Row, Table } from "./table.js";

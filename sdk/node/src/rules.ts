@@ -15,6 +15,7 @@ import {
   packSeed,
   triggerOf,
 } from "./question.js";
+import { Requests, type RequestScope, type ServiceOptions } from "./requests.js";
 import type { Values } from "./values.js";
 import type { Version } from "./version.js";
 import { backoffMs, Condition } from "./wait.js";
@@ -91,6 +92,7 @@ export class Rules {
   #link: Link | undefined;
   readonly #closing = new AbortController();
   #activity: number = Activity.active;
+  readonly #requests = new Requests();
   #reporting: NodeJS.Timeout | undefined;
   /** Notified when there is a link, and on closing. */
   readonly #changed = new Condition();
@@ -147,10 +149,24 @@ export class Rules {
     this.#activity = Activity.idle;
   }
 
+  /**
+   * Declares a web service, which is judged by its requests instead of its calls on the rules, and is idle while none
+   * is open. The first `request` does that with the defaults.
+   */
+  serveRequests(options: ServiceOptions = {}): void {
+    this.#requests.options = options;
+  }
+
+  /** Runs a handler as one request, and passes on its result. An exception is a failure. */
+  request<T>(handler: (request: RequestScope) => T | PromiseLike<T>): Promise<T> {
+    return this.#requests.run(handler);
+  }
+
   #report(): void {
     const version = this.#current();
+    const [activity, counts] = this.#requests.take(this.#activity);
     if (version.about.progress === true) {
-      this.#link?.send(PROGRESS, version.reads.take(this.#activity, version.version));
+      this.#link?.send(PROGRESS, [...version.reads.take(activity, version.version), ...counts]);
     }
     if (this.#activity === Activity.active) {
       this.#activity = Activity.quiet;

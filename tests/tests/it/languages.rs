@@ -13,6 +13,7 @@ mod java;
 mod pins;
 mod project;
 mod reports;
+mod services;
 
 use std::ffi::OsString;
 use std::io::{BufRead as _, BufReader, Write as _};

@@ -214,6 +214,7 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         "src/cairn_game/_error.py",
         "src/cairn_game/_events_native.py",
         "src/cairn_game/_fork.py",
+        "src/cairn_game/_request.py",
         "src/cairn_game/_inputs.py",
         "src/cairn_game/_native.py",
         "src/cairn_game/_values.py",

@@ -6,13 +6,14 @@ threads and tasks that share one are serialized. See docs/games.md.
 
 from __future__ import annotations
 
+import contextlib as _contextlib
 import datetime as _dt
 import inspect as _inspect
 import os as _os
 import sys as _sys
 import threading as _threading
 import time as _time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
@@ -25,6 +26,7 @@ from ._inputs import default_seed as _default_seed
 from ._inputs import player_id
 from ._native import Agent, Kind, Status
 from ._native import decode as _text
+from ._request import RequestScope
 from ._values import EPOCH, MILLISECOND, Plain, Resolved, Value
 
 if TYPE_CHECKING:
@@ -45,6 +47,7 @@ __all__ = [
     "Misses",
     "Outcome",
     "Plain",
+    "RequestScope",
     "Resolved",
     "Row",
     "Rules",
@@ -57,6 +60,8 @@ __all__ = [
 
 HOST: Final = "@host"
 """In place of a zone or shard, selects that of the host's agent."""
+
+_TIMEOUT_MAX: Final = 86_400
 
 Misses = dict[tuple[str, str], int]
 """One player's pity counters: a map from (table, entry) to misses."""
@@ -285,6 +290,42 @@ class Rules:
     def idle(self) -> None:
         """Declare that the game stops ticking on purpose, until the next :meth:`update`."""
         self._run(_native.library.cairn_idle)
+
+    def serve_requests(self, *, timeout: float = 10.0, has_frames: bool = False) -> None:
+        """Declare a web service, which is judged by its requests and is idle while none is open.
+
+        A request has failed once it is open for ``timeout`` seconds. With ``has_frames``, the calls
+        of :meth:`update` stay observed too, and requests do not update. Forked workers inherit it.
+        """
+        if not 0 < timeout <= _TIMEOUT_MAX:
+            message = f"the timeout is {timeout} s; it must be above 0, and at most {_TIMEOUT_MAX}"
+            raise ValueError(message)
+        self._run(_native.library.cairn_serve_requests, max(1, round(timeout * 1000)), has_frames)
+
+    @_contextlib.contextmanager
+    def request(self) -> Iterator[RequestScope]:
+        """Update the rules, and count the ``with`` block as one request. An error is a failure.
+
+        The first one declares a service, unless :meth:`serve_requests` has.
+        """
+        raw, changed = _native.Handle(), _native.c_bool()
+
+        def work(handle: _native.Handle) -> None:
+            # An interrupted call still needs its version, so such a request is not counted.
+            if self._handle.depth == 1 or not handle:
+                begin = _native.library.cairn_request_begin
+                _check(begin(handle, _native.byref(changed), _native.byref(raw)))
+
+        self._handle.call(work)
+        scope, raised = RequestScope(raw, changed=changed.value), False
+        try:
+            yield scope
+        except BaseException as error:
+            # Timeouts cancel a handler with errors that are no Exception.
+            raised = not isinstance(error, GeneratorExit)
+            raise
+        finally:
+            scope._end(raised=raised)
 
     def update(self) -> bool:
         """Poll for a new version; call it about once a frame.

@@ -264,6 +264,8 @@ def _load() -> CDLL:
         "cairn_tick": (Handle, POINTER(c_bool)),
         "cairn_update": (Handle, POINTER(c_bool)),
         "cairn_idle": (Handle,),
+        "cairn_serve_requests": (Handle, c_uint32, c_bool),
+        "cairn_request_begin": (Handle, POINTER(c_bool), POINTER(Handle)),
         "cairn_signal": (Handle, c_bool, text),
         "cairn_live": (Handle, POINTER(Version)),
         "cairn_rules_backend": (Handle, POINTER(Backend)),
@@ -294,11 +296,12 @@ def _load() -> CDLL:
         function.argtypes = arguments
         function.restype = c_int
     library.cairn_error.restype = c_char_p
-    for release in (library.cairn_close, library.cairn_unpin):
+    for release in (library.cairn_close, library.cairn_unpin, library.cairn_request_long_lived):
         release.argtypes = (Handle,)
         release.restype = None
-    library.cairn_release.argtypes = (Handle, c_bool)
-    library.cairn_release.restype = None
+    for end in (library.cairn_release, library.cairn_request_end):
+        end.argtypes = (Handle, c_bool)
+        end.restype = None
     library.cairn_content_file_at.argtypes = (Handle, c_size_t, POINTER(File))
     library.cairn_content_file_at.restype = c_bool
     library.cairn_list_next.argtypes = (POINTER(Cell), POINTER(Cell))

@@ -84,11 +84,11 @@ public static class Contract
         Begin(rules, caller);
     }
 
-    // One caller abandons an evaluation, and begins the next in an async method or on another thread.
-    private static void Abandon(Rules rules, Func<Task> beginNext)
+    // One caller abandons an evaluation, and begins the next in an async method.
+    private static void Abandon(Rules rules)
     {
         Rules first = Begin(rules, 1);
-        beginNext().Wait();
+        BeginLater(rules, 2).Wait();
         Start(() => Decide(Begin(rules, 9), 9)).Wait();
         Throws<CairnException>(() => rules.Set("first", 0));
         Decide(first, 1);
@@ -145,8 +145,22 @@ public static class Contract
         OneCaller(rules);
         Interleave(rules);
         SetDecimal(rules);
-        using (Rules fresh = rules.Pinned()) Abandon(fresh, () => BeginLater(fresh, 2));
-        using (Rules fresh = rules.Pinned()) Abandon(fresh, () => Start(() => Begin(fresh, 2)));
+        using (Rules fresh = rules.Pinned()) Abandon(fresh);
+        using (Rules fresh = rules.Pinned())
+        {
+            // A caller's own open evaluation wins over that of another thread.
+            Begin(fresh, 1);
+            Start(() => Begin(fresh, 2)).Wait();
+            Decide(fresh, 1);
+        }
+        using (Rules fresh = rules.Pinned())
+        {
+            // The owner of the first must not get the answer of the last.
+            BeginLater(fresh, 1).Wait();
+            Start(() => Decide(Begin(fresh, 2), 2)).Wait();
+            Start(() => Decide(Begin(fresh, 3), 3)).Wait();
+            Throws<CairnException>(() => fresh.Decide());
+        }
         using (Rules fresh = rules.Pinned())
         {
             // This may be a second decision or a hand-over.

@@ -95,6 +95,16 @@ public static class Driver
         if (kind == "tick") return rules.Tick() ? "changed" : "unchanged";
         if (kind == "update") return rules.Update() ? "changed" : "unchanged";
         if (kind == "share") return Contract.Share(rules);
+        if (kind == "serve")
+        {
+            rules.ServeRequests(60000);
+            using (RequestScope request = rules.Request()) { request.SetLongLived(); request.Status = 200; }
+            using (RequestScope request = rules.Request()) request.Status = 503;
+            try { using (rules.Request()) throw new InvalidOperationException(); }
+            catch (InvalidOperationException) { }
+            using (RequestScope request = rules.Request()) { request.Status = 503; request.Ok = true; }
+            return "served";
+        }
         if (kind == "idle")
         {
             rules.Idle();

@@ -142,6 +142,20 @@ static std::string answer(cairn::Rules& rules, const std::string& kind, const st
         });
         std::exit(0);
     }
+    if (kind == "serve") {
+        if (!rules.serve_requests(60000)) return "refused";
+        rules.request().set_long_lived();
+        rules.request().set_status(503);
+        try {
+            const cairn::RequestScope request = rules.request();
+            throw 1;
+        } catch (int) {
+        }
+        cairn::RequestScope request = rules.request();
+        request.set_status(503);
+        request.set_ok(true);
+        return "served";
+    }
     if (kind == "idle") return rules.idle() ? "idle" : "refused";
     if (kind == "fail") {
         static cairn::Rules until_exit;

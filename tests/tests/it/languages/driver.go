@@ -5,6 +5,10 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"strconv"
@@ -24,6 +28,37 @@ func plain(value cairn.Value) string {
 	default:
 		return strconv.FormatInt(value.Raw, 10)
 	}
+}
+
+// serveRequests sends four requests through the middleware, on a real server.
+func serveRequests(rules *cairn.Rules) string {
+	rules.ServeRequests(cairn.ServiceOptions{Timeout: time.Minute})
+	server := httptest.NewUnstartedServer(rules.Middleware(http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
+		_ = response.(http.Flusher)
+		switch request.URL.Path {
+		case "/hijack":
+			conn, _, _ := response.(http.Hijacker).Hijack()
+			fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
+			conn.Close()
+			return
+		case "/panic":
+			panic("a bug")
+		case "/expected":
+			cairn.RequestOf(request.Context()).SetOK(true)
+		}
+		response.WriteHeader(http.StatusServiceUnavailable)
+	})))
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.Start()
+	defer server.Close()
+	statuses := ""
+	for _, path := range []string{"/hijack", "/panic", "/busy", "/expected"} {
+		if response, err := http.Post(server.URL+path, "", nil); err == nil {
+			statuses += strconv.Itoa(response.StatusCode)
+			response.Body.Close()
+		}
+	}
+	return strings.Replace(statuses, "200503503", "served", 1)
 }
 
 func fallen(drops []cairn.Drop) string {
@@ -158,6 +193,9 @@ func forPlayer(version *cairn.Version, kind, what string) string {
 func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Misses) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
+	if kind == "serve" {
+		return serveRequests(rules)
+	}
 	if kind == "idle" {
 		rules.Idle()
 		return "idle"

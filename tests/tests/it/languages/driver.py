@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import contextlib
 import datetime as dt
@@ -164,6 +165,20 @@ def fork(rules: Rules, status: str) -> None:
     sys.exit(os.waitstatus_to_exitcode(os.wait()[1]))
 
 
+def serve(rules: Rules) -> None:
+    """Serve four requests, of which two fail."""
+    rules.serve_requests(timeout=60)
+    with rules.request() as request:
+        request.set_long_lived()
+    with rules.request() as request:
+        request.status = 503
+    with contextlib.suppress(asyncio.CancelledError), rules.request():
+        raise asyncio.CancelledError
+    with rules.request() as request:
+        request.status, request.ok = 503, True
+    print("served", flush=True)
+
+
 def main() -> None:
     """Read asks and print answers."""
     state, channel = sys.argv[1:]
@@ -180,6 +195,9 @@ def main() -> None:
         if place not in places:
             zone, shard = (HOST, HOST) if place == "host" else place.split("/")
             places[place] = Rules(state, channel, zone=zone, shard=shard)
+        if kind == "serve":
+            serve(places[place])
+            continue
         if kind == "idle":
             places[place].idle()
             continue

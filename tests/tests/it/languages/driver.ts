@@ -97,6 +97,14 @@ async function answer(
   words: Words,
   misses: Misses,
 ): Promise<string> {
+  if (kind === "serve") {
+    rules.serveRequests({ timeoutMs: 60_000 });
+    await rules.request((request) => (request.longLived = true));
+    await rules.request((request) => (request.status = 503));
+    await rules.request(() => Promise.reject(new Error("failed"))).catch(() => undefined);
+    await rules.request((request) => Object.assign(request, { status: 503, ok: true }));
+    return "served";
+  }
   if (kind === "idle") {
     rules.idle();
     return "idle";

@@ -25,7 +25,7 @@ const GO_ENV: [(&str, &str); 4] = [
 const EXIT_CASES: [(&str, bool); 2] = [("fail returning", false), ("outlive rules", true)];
 
 /// Returns `go`, offline in the project. It finds the C package there, if that is unpacked.
-fn go_command(project: &Project) -> Result<Command> {
+pub(super) fn go_command(project: &Project) -> Result<Command> {
     let mut command = project.command(program("CAIRN_GO", "go", "golang")?)?;
     command.envs(GO_ENV);
     if let Ok(archive) = project.file("cairn-c-", ".tar.gz") {
@@ -56,16 +56,24 @@ fn write_driver(project: &Project, open: &str) -> Result<()> {
     edit.args(["mod", "edit", "-require"]);
     edit.arg(concat!("cairn.example/cairn@v", env!("CARGO_PKG_VERSION")));
     run(edit.arg(format!("-replace=cairn.example/cairn={}", module.display())))?;
+    assert_eq!(unformatted(project.path(), &["cases", "earlier"])?, "");
     go(project, "vet . ./cases ./earlier cairn.example/cairn")
+}
+
+/// Returns the files that gofmt would change.
+fn unformatted(base: &Path, folders: &[&str]) -> Result<String> {
+    let root = run(Command::new(program("CAIRN_GO", "go", "golang")?).args(["env", "GOROOT"]))?;
+    run(Command::new(Path::new(root.trim()).join("bin/gofmt"))
+        .current_dir(base)
+        .arg("-l")
+        .args(folders))
 }
 
 #[test]
 #[ignore = "needs go and tar"]
 fn go_code_is_formatted() -> Result<()> {
-    let root = run(Command::new(program("CAIRN_GO", "go", "golang")?).args(["env", "GOROOT"]))?;
-    let mut format = Command::new(Path::new(root.trim()).join("bin/gofmt"));
     let folders = ["sdk/go", "examples/go-service", "tests/benches", "tests/tests/it/languages/go"];
-    assert_eq!(run(format.current_dir(WORKSPACE).arg("-l").args(folders))?, "");
+    assert_eq!(unformatted(WORKSPACE.as_ref(), &folders)?, "");
     Ok(())
 }
 

@@ -40,6 +40,19 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
         Ok(())
     }))?;
 
+    // One request finishes. One throws, and one has the status 503. One with that status sets its result.
+    ensure!(game.send("serve now")? == "served");
+    runtime.block_on(eventually(async || {
+        let metrics = http::send(api, "GET", "/metrics", &[], "").await?.text();
+        for (state, count) in [("begun", 4), ("finished", 2), ("failed", 2)] {
+            let line = format!(
+                "cairn_game_requests_total{{channel=\"{channel}\",state=\"{state}\"}} {count}\n"
+            );
+            ensure!(metrics.contains(&line), "no {line}");
+        }
+        Ok(())
+    }))?;
+
     ensure!(game.send("signal chests_are_empty")? == "signalled");
     game.finish()?;
     expect_rollback(project, "chests_are_empty")

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"cairn.example/cairn"
 	"cairn.example/cairn/native"
@@ -112,4 +113,33 @@ func TestOpeningNamesWhatIsWrong(t *testing.T) {
 	}
 	missing.Fallback = "cases.bundle"
 	must(native.Open(missing)).Finish()
+}
+
+func TestOneParameterEqualsThatOfAllForEveryKindOfPlayer(t *testing.T) {
+	local, remote := must(native.Open(native.Options{Channel: "cases/dev"})), must(cairn.Open(background, cairn.Options{}))
+	defer local.Finish()
+	defer remote.Finish()
+	players := []string{"", "17", "+17", "-1", "18446744073709551615", "18446744073709551616", "ann", "é", strings.Repeat("x", 64),
+		strings.Repeat("xy", 100), "123E4567-e89b-12d3-a456-426614174000", "123e4567e89b12d3a456426614174000", "123e4567-e89b"}
+	variants := map[string]bool{}
+	for _, rules := range []*cairn.Rules{local, remote} {
+		for _, player := range players {
+			for _, at := range []time.Time{{}, time.UnixMilli(1), time.UnixMilli(1795208399999)} {
+				all, id := must(rules.For(background, player, at)), must(cairn.PlayerID(player))
+				for _, name := range []string{"season", "spawns", "bonus"} {
+					value, variant, err := rules.ParamFor(background, name, id, at)
+					if expected, _ := all.Param(name); err != nil || id != all.Player() || value != expected || variant != all.Variant(name) {
+						t.Fatalf("%s for %q (%d): %v, %s, %v; expected %v", name, player, id, value, variant, err, expected)
+					}
+					variants[variant] = true
+				}
+			}
+		}
+		if _, _, err := rules.ParamFor(background, "nobody", 1, time.Time{}); !errors.Is(err, cairn.ErrNoParam) {
+			t.Fatal(err)
+		}
+	}
+	if !variants["testers"] {
+		t.Fatal("no override applied")
+	}
 }

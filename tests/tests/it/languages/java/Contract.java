@@ -41,16 +41,14 @@ final class Contract {
     }
 
     private static void interleave(Rules rules) {
-        // One caller may have abandoned the first, until the second is decided.
+        // A thread's own open evaluation wins over later ones of other threads, also if a call on those has failed.
         begin(rules, 1);
         Rules[] next = new Rules[1];
         elsewhere(() -> next[0] = begin(rules, 2));
-        // Neither a failed call nor another caller's evaluation changes that.
         Safety.thrown(CairnException.class, () -> next[0].set("level", 101));
         elsewhere(() -> decide(begin(rules, 9), 9));
-        Safety.thrown(CairnException.class, () -> rules.set("first", false));
-        decide(next[0], 2);
         decide(rules, 1);
+        decide(next[0], 2);
 
         Rules first = begin(rules, 3);
         Rules second = begin(rules, 4);
@@ -108,6 +106,14 @@ final class Contract {
             decide(begin(fresh, 1), 1);
             elsewhere(() -> begin(fresh, 2));
             Safety.thrown(CairnException.class, () -> decide(fresh, 1));
+        }
+        try (Rules fresh = rules.pinned()) {
+            // The owner of the first, which one thread has begun among others, must not get the answer of the last.
+            Rules slow = begin(fresh, 1);
+            decide(begin(fresh, 2), 2);
+            decide(begin(fresh, 3), 3);
+            elsewhere(() -> Safety.thrown(CairnException.class, fresh::decide));
+            decide(slow, 1);
         }
         try (Rules pin = rules.pinned()) {
             begin(rules, 5);

@@ -106,6 +106,23 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
                 return rules.update() ? "changed" : "unchanged";
             case "share":
                 return Contract.share(rules);
+            case "serve":
+                rules.serveRequests(java.time.Duration.ofMinutes(1), false);
+                for (int status : new int[] {200, 503, 0, 504}) {
+                    try (var request = rules.request()) {
+                        request.setLongLived();
+                        if (status == 0) {
+                            throw new ArithmeticException();
+                        }
+                        request.setStatus(status);
+                        if (status == 504) {
+                            request.setOk(true);
+                        }
+                    } catch (ArithmeticException _) {
+                        continue;
+                    }
+                }
+                return "served";
             case "idle":
                 rules.idle();
                 return "idle";

@@ -2,15 +2,12 @@ package cairn.game;
 
 import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
-import java.util.ArrayDeque;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.WeakHashMap;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.locks.Condition;
 
 /**
- * The evaluations by name of one handle, guarded by its lock, which {@link #find} may release meanwhile.
+ * The evaluations by name of one handle, guarded by its lock.
  *
  * <p>The library has one context for each handle. So each evaluation records its calls, and repeats them if another
  * evaluation or a tick has replaced that context. No lock is held between calls.
@@ -30,23 +27,11 @@ final class Drafts {
         private boolean isOpen;
         /** Whether another thread has continued it. Otherwise its own thread may still come back to it. */
         private boolean isHandedOver;
-        /** The values of {@link Drafts#calls} when it began, and at its thread's last call. */
-        private long begunAt;
-        private long calledAt;
+        private boolean isDecided;
     }
 
-    /** The longest wait for a call that shows that the handle has several callers. */
-    private static final long RIVAL_WAIT_NANOS = TimeUnit.SECONDS.toNanos(1);
-
-    /** Older undecided drafts are forgotten. */
-    private static final int UNDECIDED_MAX = 256;
-
-    /** Signalled when {@link #calls} or {@link #waiting} changes. */
-    private final Condition called;
-    private long calls;
-    private int waiting;
-    /** The drafts that were neither decided nor replaced by their thread's next one, oldest first. */
-    private final ArrayDeque<Draft> undecided = new ArrayDeque<>();
+    /** The number of drafts that were begun and never decided. */
+    private long undecidedCount;
     /** Not a {@code ThreadLocal}, through which a server's threads would keep a plugin's classes loaded. */
     private final Map<Thread, Draft> byThread = new WeakHashMap<>();
     private Draft latest = new Draft();
@@ -61,20 +46,9 @@ final class Drafts {
     private Draft loaded;
     private long loadedBy;
 
-    Drafts(Condition called) {
-        this.called = called;
-    }
-
     Draft begin(Handle.Command begin, MemorySegment rules, Arena arena) throws Throwable {
         var draft = new Draft();
         Draft previous = byThread.put(Thread.currentThread(), draft);
-        undecided.removeLastOccurrence(previous);
-        countCall(draft);
-        draft.begunAt = calls;
-        if (undecided.size() == UNDECIDED_MAX) {
-            undecided.removeFirst();
-        }
-        undecided.addLast(draft);
         overlaps = latest.isOpen && !hasRefused;
         overlapsOtherThread = overlaps && latest != previous;
         hasRefused = false;
@@ -82,67 +56,26 @@ final class Drafts {
         unload();
         Native.check(begin.apply(rules, arena));
         draft.begin = begin;
+        undecidedCount++;
         draft.isOpen = true;
         setLoaded(draft);
         return draft;
     }
 
     /** Returns the calling thread's draft, or the one that a sole caller has handed to it. */
-    Draft find(Runnable checkOpen) {
+    Draft find() {
         Draft own = byThread.get(Thread.currentThread());
-        if (own != null && own.isOpen) {
-            boolean isOwn = own == latest || awaitRivals(own);
-            checkOpen.run();
-            if (isOwn) {
-                return own;
-            }
-            throw refusal();
-        }
-        if (own == latest && !overlapsOtherThread) {
+        if (own != null && own.isOpen || own == latest && !overlapsOtherThread) {
             return own;
         }
-        if (!isShared && !overlaps && (own == null || own.isHandedOver && latest.isOpen)) {
+        // The caller may be the owner of an older one.
+        boolean isTaken = latest.isDecided && undecidedCount > 0;
+        if (!isShared && !overlaps && !isTaken && (own == null || own.isHandedOver && latest.isOpen)) {
             latest.isHandedOver = true;
             byThread.put(Thread.currentThread(), latest);
             return latest;
         }
         throw refusal();
-    }
-
-    /**
-     * Returns whether each later undecided evaluation gets a call during this one. Two such evaluations may have two
-     * callers, or one that has abandoned the first and begun the second on another thread. Only two callers can overlap.
-     */
-    private boolean awaitRivals(Draft own) {
-        long before = calls;
-        waiting++;
-        try {
-            for (long left = RIVAL_WAIT_NANOS; hasSilentRival(own, before) && left > 0; ) {
-                left = called.awaitNanos(left);
-            }
-        } catch (InterruptedException _) {
-            Thread.currentThread().interrupt();
-        } finally {
-            waiting--;
-            called.signalAll();
-        }
-        return !hasSilentRival(own, before);
-    }
-
-    private boolean hasSilentRival(Draft own, long since) {
-        return undecided.stream().anyMatch(rival -> rival.begunAt > own.begunAt && rival.calledAt <= since);
-    }
-
-    /** Waits for the calls that have released the lock. */
-    void awaitCalls() {
-        while (waiting > 0) {
-            called.awaitUninterruptibly();
-        }
-    }
-
-    private void countCall(Draft draft) {
-        draft.calledAt = ++calls;
-        called.signalAll();
     }
 
     private CairnException refusal() {
@@ -163,7 +96,10 @@ final class Drafts {
 
     /** Puts a draft into the library's context, to decide or roll. */
     void load(Draft draft, MemorySegment rules, Arena arena) throws Throwable {
-        undecided.removeLastOccurrence(draft);
+        if (draft.begin != null && !draft.isDecided) {
+            undecidedCount--;
+        }
+        draft.isDecided = true;
         if (!resume(draft, rules, arena)) {
             for (Handle.Command set : draft.inputs.values()) {
                 Native.check(set.apply(rules, arena));
@@ -182,7 +118,6 @@ final class Drafts {
         if (draft.begin == null) {
             throw CairnException.refused("no evaluation was begun: call begin");
         }
-        countCall(draft);
         isShared |= draft != latest;
         draft.isOpen = false;
         if (loaded == draft && loadedBy == Thread.currentThread().threadId()) {

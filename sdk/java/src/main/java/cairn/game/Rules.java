@@ -14,6 +14,7 @@ import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
 import java.math.BigDecimal;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.OptionalLong;
 import java.util.UUID;
@@ -46,6 +47,8 @@ public final class Rules implements AutoCloseable {
         static final MethodHandle RELEASE = MethodHandles.insertArguments(
                 Native.link("cairn_release", FunctionDescriptor.ofVoid(ADDRESS, JAVA_BOOLEAN)), 1, false);
         static final MethodHandle IDLE = Native.function("cairn_idle", ADDRESS);
+        static final MethodHandle SERVE = Native.function("cairn_serve_requests", ADDRESS, JAVA_INT, JAVA_BOOLEAN);
+        static final MethodHandle REQUEST = Native.function("cairn_request_begin", ADDRESS, ADDRESS, ADDRESS);
         static final MethodHandle TICK = Native.function("cairn_tick", ADDRESS, ADDRESS);
         static final MethodHandle UPDATE = Native.function("cairn_update", ADDRESS, ADDRESS);
         static final MethodHandle SIGNAL = Native.function("cairn_signal", ADDRESS, JAVA_BOOLEAN, ADDRESS);
@@ -117,7 +120,7 @@ public final class Rules implements AutoCloseable {
     private Rules(Handle.Command open) {
         finished = new boolean[1];
         lock = new ReentrantLock();
-        drafts = new Drafts(lock.newCondition());
+        drafts = new Drafts();
         MethodHandle isFinished =
                 MethodHandles.insertArguments(MethodHandles.arrayElementGetter(boolean[].class), 0, finished, 0);
         handle = new Handle("Rules", MethodHandles.guardWithTest(isFinished, C.CLOSE, C.RELEASE), true, open);
@@ -331,6 +334,33 @@ public final class Rules implements AutoCloseable {
                 rules, Native.string(arena, table), Native.unsigned("count", count), pity, pityCount, out));
     }
 
+    /**
+     * Declares a web service, which is judged by its requests instead of its updates, and is idle while none is open.
+     * A request has failed once it is open for {@code timeout}, usually 10 s. With {@code hasFrames}, the calls of
+     * {@link #update} stay observed too, and requests do not update.
+     */
+    public void serveRequests(Duration timeout, boolean hasFrames) {
+        int timeoutMs = Native.unsigned("timeout", Math.toIntExact(timeout.toMillis()));
+        run((rules, _) -> (int) C.SERVE.invokeExact(rules, timeoutMs, hasFrames));
+    }
+
+    /**
+     * Updates the rules, and begins a request, for a {@code try} block. The first call declares a service, unless
+     * {@link #serveRequests} has.
+     */
+    public RequestScope request() {
+        return locked((rules, arena) -> {
+            MemorySegment changedOut = arena.allocate(JAVA_BOOLEAN);
+            MemorySegment out = arena.allocate(ADDRESS);
+            Native.check((int) C.REQUEST.invokeExact(rules, changedOut, out));
+            boolean changed = changedOut.get(JAVA_BOOLEAN, 0);
+            if (changed) {
+                drafts.unload();
+            }
+            return new RequestScope(out.get(ADDRESS, 0), changed);
+        });
+    }
+
     /** Declares that the game stops ticking on purpose. Until the next {@link #update}, it does not count as hung. */
     public void idle() {
         run((rules, _) -> (int) C.IDLE.invokeExact(rules));
@@ -346,7 +376,6 @@ public final class Rules implements AutoCloseable {
         try {
             finished[0] = true;
             close();
-            drafts.awaitCalls();
         } finally {
             lock.unlock();
         }
@@ -388,7 +417,7 @@ public final class Rules implements AutoCloseable {
     }
 
     private Drafts.Draft draft() {
-        return bound != null ? bound : drafts.find(() -> handle.shared((_, _) -> null));
+        return bound != null ? bound : drafts.find();
     }
 
     private Rules input(Drafts.Kind kind, String name, Handle.Command set) {
