@@ -146,7 +146,6 @@ mod reads;
 #[doc(hidden)]
 pub mod report;
 mod reporter;
-mod requests;
 mod roll;
 mod runner;
 #[cfg(unix)]
@@ -183,10 +182,10 @@ pub use kills::Kills;
 pub use map::ImageBytes;
 pub use outcome::{Emitted, EmittedRaw, LootRequest, Outcome};
 pub use pity::Pity;
+pub use progress::requests::{REQUEST_TIMEOUT, Request};
 pub use reader::Reader;
 #[doc(hidden)]
 pub use reporter::name_sdk;
-pub use requests::{REQUEST_TIMEOUT, Request};
 pub use version::Version;
 
 /// The result type of this crate.

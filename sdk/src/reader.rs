@@ -20,9 +20,9 @@ use crate::host::Placement;
 use crate::mailbox::{Mailbox, Ready};
 use crate::map::GenerationWord;
 use crate::progress::Progress;
+use crate::progress::requests::{Request, Requests, Service};
 use crate::report::Activity;
 use crate::reporter::Reporter;
-use crate::requests::{Request, Requests, Service};
 use crate::socket::Session;
 use crate::{Error, Evaluator, Result, Version, fault, kills, live};
 

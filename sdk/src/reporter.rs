@@ -13,10 +13,10 @@ use crate::fork::{self, Connection};
 use crate::meter::Meter;
 use crate::platform::{LocalStream, Reserve};
 use crate::progress::Progress;
+use crate::progress::requests::Requests;
 use crate::report::{
     Activity, Batch, Count, Game, Loaded, PINS_MAX, Report, TEXT_CHARS_MAX, with_address,
 };
-use crate::requests::Requests;
 
 /// The time between two reports.
 pub(crate) const PERIOD: Duration = Duration::from_millis(500);

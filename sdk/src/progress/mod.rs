@@ -1,12 +1,14 @@
 //! A game's activity, which its thread writes and the reporter reads.
 
+pub(crate) mod requests;
+
 use std::sync::Mutex;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
 
 use crate::fork::{Section, lock};
+use crate::progress::requests::Requests;
 use crate::report::Activity;
-use crate::requests::Requests;
 
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
