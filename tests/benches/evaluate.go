@@ -64,6 +64,16 @@ func best(count int, call func()) (nanos, allocations float64) {
 func main() {
 	ctx := context.Background()
 	remote, local := must(cairn.Open(ctx, cairn.Options{})), must(native.Open(native.Options{Channel: "my_game/dev"}))
+	if os.Args[2] == "0" {
+		evaluations(ctx, remote, local)
+	} else {
+		service(ctx, local)
+	}
+	remote.Finish()
+	local.Finish()
+}
+
+func evaluations(ctx context.Context, remote, local *cairn.Rules) {
 	wave, seed := mygame.NewWaveStartContext(), uint64(0)
 	fill := func() {
 		seed++
@@ -87,6 +97,9 @@ func main() {
 	}
 	fmt.Printf("figure: one caller in Go: CPU of game and agent | %.2f µs, %.0f allocations | on the socket = %.1f µs, %.0f allocations (%.0f×) | 5 %% of the socket\n",
 		ours/1e3, allocations[0], theirs/1e3, allocations[1], theirs/ours)
+}
+
+func service(ctx context.Context, local *cairn.Rules) {
 	one, oneAllocations := best(100_000, func() {
 		if value, _, err := local.ParamFor(ctx, "flag_150", 7, time.Time{}); err != nil || !value.Bool() {
 			panic(err)
@@ -99,6 +112,4 @@ func main() {
 	handler := local.Middleware(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	scope, scopeAllocations := best(500_000, func() { handler.ServeHTTP(response, request) })
 	fmt.Printf("figure: the request scope in Go | %.2f µs, %.0f allocations | | 1 µs\n", scope/1e3, scopeAllocations)
-	remote.Finish()
-	local.Finish()
 }

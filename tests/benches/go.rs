@@ -14,6 +14,12 @@ use cairn_harness::blocking::Cli;
 const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 fn main() -> Result<()> {
+    // Flags slow down every evaluation, so they get a rule set of their own.
+    measure(0)?;
+    measure(300)
+}
+
+fn measure(flag_count: usize) -> Result<()> {
     let folder = tempfile::tempdir()?;
     let (path, cairn) = (folder.path(), Cli::new(common::under_test()).dir(folder.path()));
     cairn.ok("init my-game");
@@ -22,7 +28,7 @@ fn main() -> Result<()> {
             "param \"flag_{number}\" {{\ntype = bool\ndefault = false\nexternal = true\noverride {{\naudience = testers\nvalue = true\n}}\n}}\n"
         )
     };
-    let flags = String::from_iter((0..300).map(flag));
+    let flags = String::from_iter((0..flag_count).map(flag));
     fs::write(
         path.join("my-game/flags.rules.hcl"),
         format!("audience \"testers\" {{ players = [7] }}\n{flags}"),
@@ -47,6 +53,6 @@ fn main() -> Result<()> {
     let replace = format!("-replace=cairn.example/cairn={WORKSPACE}/sdk/go");
     go.ok(&["mod", "edit", "-require=cairn.example/cairn@v0.0.0", &replace]);
     go.ok("vet .");
-    print!("{}", go.ok(&format!("run . {}", dev.id())));
+    print!("{}", go.ok(&format!("run . {} {flag_count}", dev.id())));
     Ok(())
 }
