@@ -120,7 +120,7 @@ impl Request {
         Request { progress: Arc::clone(progress), id, is_changed, is_ok: None, status: 0 }
     }
 
-    /// What [`Reader::update`](crate::Reader::update) would have returned when the request began.
+    /// Returns the result of the [`Reader::update`](crate::Reader::update) at the start of the request.
     #[must_use]
     pub fn is_changed(&self) -> bool {
         self.is_changed
