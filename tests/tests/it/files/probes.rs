@@ -121,9 +121,9 @@ async fn a_stopped_host_is_named_once_unless_its_server_ended_just_before() -> R
     cluster.publish_motds(&["one", "two"]).await?;
     cluster.release(PROD, "1.0.0").await?;
     // The second probe starts only once the agent has the result of the first.
-    let log = cluster.host_path(2, "probes");
-    eventually(async || assert_contains(&fs::read_to_string(&log)?, &["up\nup\n"])).await?;
     for (host, probe) in [(2, "exit 1"), (1, "exec sleep 600")] {
+        let log = cluster.host_path(host, "probes");
+        eventually(async || assert_contains(&fs::read_to_string(&log)?, &["up\nup\n"])).await?;
         fs::write(cluster.host_path(host, "probes.sh"), probe)?;
         cluster.stop(host).await?;
     }
@@ -131,7 +131,13 @@ async fn a_stopped_host_is_named_once_unless_its_server_ended_just_before() -> R
     cluster.stop(3).await?;
     fs::remove_dir_all(cluster.state(3))?;
     cluster.start(3).await?;
-    cluster.await_version(3, PROD, "1.0.0").await?;
+    // It serves the version a moment before it has written the files, and only those show that it has a server.
+    eventually(async || {
+        let channel = &cluster.status(3).await?["channels"][0];
+        ensure!(channel["progress"] == "active", "{channel}");
+        Ok(())
+    })
+    .await?;
     cluster.stop(3).await?;
     let rollout = cluster.cli(0)?.json("rollout 2.0.0 --reason test").await?;
     ensure!(rollout["stopped"] == json!(["node-1", "node-3"]), "{rollout}");
