@@ -10,6 +10,8 @@ pub(super) enum Program {
     Unsupervised,
     /// Each process starts when there are players, and plays one match.
     Match,
+    /// As `Match`, but it keeps the version on which it started.
+    PinnedMatch,
     /// Each process is declared as a match, and waits for its players.
     WarmMatch,
     /// A short process beside a server. Only the job is harmed.
@@ -20,10 +22,15 @@ pub(super) enum Program {
     Service,
 }
 
+/// The fleet and the first step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Place {
+    /// Half of the hosts, by a label.
     Hosts,
+    /// Half of the pods, by a label.
     Sidecars,
+    /// A percentage of `count` pods. The second step has five times as many.
+    Share { percent: u16, count: usize },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -35,7 +42,8 @@ pub(super) enum Exit {
     Signal,
 }
 
-/// An event that has nothing to do with the version. It happens once, in the first step of the first attempt.
+/// An event that has nothing to do with the version. It happens once, in the first attempt, and unless it says
+/// otherwise in the first step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Incident {
     None,
@@ -60,6 +68,14 @@ pub(super) enum Incident {
     Burst,
     /// All requests fail on all hosts for 20 s, which is more than half a bake time.
     ShortOutage,
+    /// Every canary pod is scaled in, after three fifths of the bake time.
+    CanaryScaleIn,
+    /// `--min-evaluations` holds the step for ten bake times.
+    FewPlayers,
+    /// As `Deploy`, `CanaryScaleIn` and `LostHost`, in the second step.
+    LaterDeploy,
+    LaterScaleIn,
+    LaterLoss,
 }
 
 /// The effect of the new version on a server soon after loading it, on a match in its second half, or on a job.
@@ -76,6 +92,10 @@ pub(super) enum Harm {
     Hang,
     /// The process hangs and recovers, again and again.
     RepeatedHang,
+    /// A match that starts on the version ends at once, by a signal.
+    AtStart,
+    /// A server ends by a signal after five sixths of the bake time.
+    LateSignal,
     /// All of a service's requests fail.
     AllFail,
     ThirdFail,
@@ -113,7 +133,13 @@ const HARMS: [Harm; 7] = {
 
 impl Program {
     pub(super) fn plays_matches(self) -> bool {
-        matches!(self, Program::Match | Program::WarmMatch)
+        matches!(self, Program::Match | Program::PinnedMatch | Program::WarmMatch)
+    }
+}
+
+impl Incident {
+    pub(super) fn is_in_second_step(self) -> bool {
+        matches!(self, Incident::LaterDeploy | Incident::LaterScaleIn | Incident::LaterLoss)
     }
 }
 
@@ -157,15 +183,38 @@ impl Case {
                     .map(|harm| Case { harm, ..case }),
             );
         }
+        all.extend(Case::with_percentages());
         all.sort_unstable();
         all.dedup();
+        all
+    }
+
+    /// Returns the cases in which the leader replaces canaries.
+    fn with_percentages() -> Vec<Case> {
+        use {Harm::*, Incident::*, Program::*};
+        let mut all = Vec::new();
+        for program in [Supervised, Unsupervised, Match, PinnedMatch, WarmMatch] {
+            let own_harm = if program.plays_matches() { AtStart } else { LateSignal };
+            for percent in [1, 10] {
+                let case = Case::plain(program, Place::Share { percent, count: 8 });
+                let harms = [Harm::None, Signal, ThirdError, Hang, own_harm];
+                all.extend(harms.map(|harm| Case { harm, ..case }));
+                let incidents = [CanaryScaleIn, LaterDeploy, LaterScaleIn, LaterLoss];
+                all.extend(incidents.map(|incident| Case { incident, ..case }));
+                all.push(Case { incident: CanaryScaleIn, harm: own_harm, ..case });
+            }
+            if program.plays_matches() {
+                let case = Case::plain(program, Place::Share { percent: 10, count: 40 });
+                all.extend([Case { incident: FewPlayers, ..case }, Case { harm: Signal, ..case }]);
+            }
+        }
         all
     }
 
     /// Returns a program with its most common ending, and without a fault.
     fn plain(program: Program, place: Place) -> Case {
         let exit = match program {
-            Program::Match | Program::WarmMatch => Exit::Orderly,
+            Program::Match | Program::PinnedMatch | Program::WarmMatch => Exit::Orderly,
             Program::Job => Exit::Zero,
             Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
                 Exit::Signal
@@ -183,10 +232,12 @@ impl Case {
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Case { program, place, exit, harm, incident } = self;
-        let cells: [(&dyn fmt::Debug, usize); 5] =
-            [(program, 14), (place, 10), (exit, 9), (harm, 14), (incident, 15)];
-        cells.into_iter().try_for_each(|(value, width)| {
-            write!(f, "{:width$}", format!("{value:?}").replace("None", "-"))
-        })
+        let place = match place {
+            Place::Share { percent, count } => format!("{percent}% of {count}"),
+            _ => format!("{place:?}"),
+        };
+        let [program, exit, harm, incident] = [program as &dyn fmt::Debug, exit, harm, incident]
+            .map(|value| format!("{value:?}").replace("None", "-"));
+        write!(f, "{program:14}{place:10}{exit:9}{harm:14}{incident:15}")
     }
 }

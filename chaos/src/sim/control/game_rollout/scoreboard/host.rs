@@ -1,5 +1,6 @@
 //! One frame of a host or pod: its processes, the incident, and what its agent sees.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_control::probe::Probe;
@@ -28,6 +29,11 @@ pub(super) struct Hosts {
     /// By slot. A host without seats is gone for good.
     seats: Vec<Vec<Seat>>,
     pub(super) incident_at: Option<Time>,
+    /// Whether the incident has found its one canary.
+    has_victim: bool,
+    /// The runs in the first step of the first attempt, by slot and start, and whether each got the version.
+    pub(super) first_runs: BTreeMap<(usize, Time), bool>,
+    pub(super) is_first_step: bool,
 }
 
 impl Hosts {
@@ -36,7 +42,7 @@ impl Hosts {
         let has_job = case.program == Program::Job;
         let count = match case.place {
             Place::Hosts => SEATS_PER_HOST,
-            Place::Sidecars => 1 + usize::from(has_job),
+            Place::Sidecars | Place::Share { .. } => 1 + usize::from(has_job),
         };
         let seat = |slot: usize, index: usize| {
             let rng = Rng::new(slot as u64, index as u64);
@@ -48,7 +54,15 @@ impl Hosts {
         };
         let seats = fleet.cluster.slots();
         let seats = seats.map(|slot| (0..count).map(|index| seat(slot, index)).collect()).collect();
-        Hosts { case, version: fleet.target.digest, seats, incident_at: None }
+        Hosts {
+            case,
+            version: fleet.target.digest,
+            seats,
+            incident_at: None,
+            has_victim: false,
+            first_runs: BTreeMap::new(),
+            is_first_step: false,
+        }
     }
 
     pub(super) fn run_frame(&mut self, fleet: &mut GameRollout, slot: usize) {
@@ -66,16 +80,22 @@ impl Hosts {
         {
             return;
         }
+        let Case { program, place, .. } = self.case;
         for index in 0..self.seats[slot].len() {
             let Some(exit) = self.seats[slot][index].run_frame(frame) else { continue };
             self.end(fleet, slot, index, exit);
-            match (self.case.program, self.case.place) {
-                (Program::Unsupervised, Place::Hosts) => self.seats[slot][index].starts_at = None,
-                (Program::Unsupervised | Program::Match | Program::WarmMatch, Place::Sidecars) => {
-                    return fleet.cluster.leave(slot, false);
-                }
-                _ => {}
+            if program == Program::Unsupervised && place == Place::Hosts {
+                self.seats[slot][index].starts_at = None;
+            } else if (program == Program::Unsupervised || program.plays_matches())
+                && place != Place::Hosts
+            {
+                return fleet.cluster.leave(slot, false);
             }
+        }
+        for seat in self.seats[slot].iter().filter(|_| self.is_first_step) {
+            let Some(started) = seat.started() else { continue };
+            *self.first_runs.entry((slot, started)).or_default() |=
+                frame.exposure.is_some() && !seat.is_pinned();
         }
         if let Some(process) = &mut fleet.cluster.processes[slot]
             && let Some(live) = process.host.serving.get(CHANNEL)
@@ -135,8 +155,15 @@ impl Hosts {
         let Case { incident, place, program, exit, .. } = self.case;
         let count = self.seats[slot].len();
         let is_victim = slot == CONTROLLERS;
+        let is_canary = fleet.served_duration(slot).is_some();
+        let is_scale_in = matches!(incident, Incident::CanaryScaleIn | Incident::LaterScaleIn);
         let stopped = match incident {
-            Incident::Deploy | Incident::EarlierDeploy => 0..count,
+            Incident::Deploy | Incident::EarlierDeploy | Incident::LaterDeploy => 0..count,
+            _ if is_scale_in && is_canary => 0..count,
+            Incident::LaterLoss if is_canary && !self.has_victim => {
+                self.has_victim = true;
+                return self.cut_power(fleet, slot);
+            }
             Incident::ScaleIn if place == Place::Hosts => count - 1..count,
             Incident::ScaleIn if is_victim || slot == self.seats.len() - 1 => 0..count,
             Incident::PowerLoss | Incident::LostHost | Incident::ToleratedLoss if is_victim => {
@@ -144,12 +171,16 @@ impl Hosts {
             }
             _ => return,
         };
-        let exit = if program.plays_matches() { Exit::Signal } else { exit };
+        let exit = match exit {
+            _ if is_scale_in => Exit::Orderly,
+            _ if program.plays_matches() => Exit::Signal,
+            exit => exit,
+        };
         stopped.clone().for_each(|index| self.end(fleet, slot, index, exit));
-        if incident == Incident::ScaleIn {
+        if is_scale_in || incident == Incident::ScaleIn {
             self.seats[slot].truncate(stopped.start);
         }
-        if place == Place::Sidecars {
+        if place != Place::Hosts {
             fleet.cluster.leave(slot, false);
         }
     }
@@ -175,6 +206,9 @@ impl Hosts {
         let seen = &mut process.host.games;
         let (first, _) = seen.frames.unwrap_or((frame.now, frame.now));
         seen.frames = Some((first, frame.now));
+        let is_pinned =
+            fleet.target.digest == self.version && self.seats[slot].iter().any(Seat::is_pinned);
+        seen.unused_version = is_pinned.then_some(self.version);
         let running =
             seats.clone().filter_map(|(index, seat)| Some(in_seat(index, seat.server(frame)?)));
         seen.running = running.collect();

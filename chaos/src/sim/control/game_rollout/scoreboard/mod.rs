@@ -1,6 +1,6 @@
 //! The scoreboard: the results of an unattended pipeline for each kind of program, incident and harm.
 //!
-//! The pipeline rolls out in two steps, with `--on-stall rollback`, and repeats that once unless the version is
+//! The pipeline rolls out in steps, with `--on-stall rollback`, and repeats that once unless the version is
 //! quarantined. If it still fails, an operator restarts what the version broke, and a healthy version follows.
 
 mod case;
@@ -13,7 +13,7 @@ use std::fmt;
 use std::time::Duration;
 
 use cairn_control::command::plan;
-use cairn_gossip::Step;
+use cairn_gossip::{Directive, Step};
 use cairn_types::channels::lacks_matches;
 
 pub use self::case::Case;
@@ -30,6 +30,8 @@ const LEAD_TIME: Duration = Duration::from_secs(35);
 const INCIDENT_DELAY: Duration = Duration::from_secs(8);
 const BAKE: Duration = Duration::from_secs(30);
 const DEADLINE: Duration = Duration::from_secs(90);
+/// The largest percentage of runs that may get the version in a first step of 10% that waits for players.
+const REACH_MAX: usize = 20;
 /// The codes of the findings about games begin with one of these.
 const GAME_FINDINGS: [&str; 3] = ["crash_", "game_", "probe_"];
 
@@ -57,6 +59,8 @@ pub struct Score {
     first: Outcome,
     rerun: Option<Outcome>,
     next_version: Option<Outcome>,
+    /// The percentage of runs that got the version in a first step by percentage.
+    reach: Option<usize>,
     /// Those seen before the next version.
     findings: BTreeSet<String>,
     /// The leader's reason for each outcome.
@@ -75,20 +79,33 @@ struct Pipeline {
 impl Score {
     /// The heading of the columns that a score is displayed in.
     pub const HEADING: &str = "program       place     ends by  harm          incident       \
-        result          rerun           next version    wrong  findings";
+        result          rerun           next version    reach  wrong  findings";
 
     /// Simulates a case. `verbose` prints its events.
     #[must_use]
     pub fn of(case: Case, verbose: bool) -> Score {
         let mut pipeline = Pipeline::start(case, verbose);
         let first = pipeline.roll_out();
+        let runs = &pipeline.hosts.first_runs;
+        let reach = matches!(case.place, Place::Share { .. }).then(|| {
+            runs.values().filter(|has_version| **has_version).count() * 100 / runs.len().max(1)
+        });
         let rerun = matches!(first, Outcome::Inconclusive { .. }).then(|| pipeline.roll_out());
         let findings = pipeline.findings.clone();
         let next_version = (!rerun.unwrap_or(first).is_live()).then(|| pipeline.roll_out_fix());
         let mut report = pipeline.fleet.cluster.into_report();
         report.violations.extend(invariant::check_control(&report.timeline));
         let reasons = pipeline.reasons;
-        Score { case, first, rerun, next_version, findings, reasons, violations: report.violations }
+        Score {
+            case,
+            first,
+            rerun,
+            next_version,
+            reach,
+            findings,
+            reasons,
+            violations: report.violations,
+        }
     }
 
     /// A healthy version must go live. A harmful one must be quarantined in its first step, unless no match can
@@ -100,8 +117,9 @@ impl Score {
             last == Outcome::Untested
         } else if harm == Harm::None {
             last == Outcome::Passed
+                && (incident != Incident::FewPlayers || self.reach <= Some(REACH_MAX))
         } else {
-            self.first != Outcome::Inconclusive { step: 2 }
+            !matches!(self.first, Outcome::Inconclusive { step: 2.. })
                 && last == Outcome::Quarantined { step: 1 }
                 && self.next_version.is_some_and(Outcome::is_live)
         }
@@ -117,10 +135,13 @@ impl Outcome {
 impl Pipeline {
     fn start(case: Case, verbose: bool) -> Pipeline {
         let canaries_count = if case.place == Place::Hosts { 2 } else { 3 };
-        let nodes_max = (CONTROLLERS + canaries_count * 2) as u32;
+        let nodes_max = match case.place {
+            Place::Share { count, .. } => CONTROLLERS + count,
+            Place::Hosts | Place::Sidecars => CONTROLLERS + canaries_count * 2,
+        } as u32;
         let config = Config { nodes_max, has_games: true, verbose, ..Config::default() };
         let mut fleet = GameRollout { canaries_count, ..GameRollout::new(0, &config) };
-        if case.place == Place::Sidecars {
+        if case.place != Place::Hosts {
             fleet.cluster.world.faults.ephemeral_from = CONTROLLERS;
         }
         fleet.release_baseline();
@@ -130,9 +151,11 @@ impl Pipeline {
         pipeline.run_for(WARM_UP);
         let delay = match case.incident {
             Incident::EarlierDeploy | Incident::NoPlayers => FRAME,
+            Incident::CanaryScaleIn => LEAD_TIME + BAKE * 3 / 5,
             _ => LEAD_TIME + INCIDENT_DELAY,
         };
-        pipeline.hosts.incident_at = Some(pipeline.fleet.cluster.world.now.plus(delay));
+        let now = pipeline.fleet.cluster.world.now;
+        pipeline.hosts.incident_at = (!case.incident.is_in_second_step()).then(|| now.plus(delay));
         pipeline.run_for(LEAD_TIME);
         pipeline
     }
@@ -140,6 +163,16 @@ impl Pipeline {
     /// Runs the fleet, and then notes its findings.
     fn run_for(&mut self, period: Duration) {
         for _ in 0..period.as_millis() / FRAME.as_millis() {
+            let last = self.fleet.cluster.observer.timeline.writes.last();
+            let step = last
+                .and_then(|write| step_of(&write.directive))
+                .filter(|_| self.reasons.is_empty());
+            self.hosts.is_first_step = step == Some(1);
+            if step == Some(2) && self.case.incident.is_in_second_step() {
+                self.hosts
+                    .incident_at
+                    .get_or_insert(self.fleet.cluster.world.now.plus(INCIDENT_DELAY));
+            }
             self.fleet.next_frame(|fleet, slot| self.hosts.run_frame(fleet, slot));
         }
         let status = self.fleet.cluster.node(0).map(|mut node| node.status()).unwrap_or_default();
@@ -149,11 +182,20 @@ impl Pipeline {
     }
 
     fn roll_out(&mut self) -> Outcome {
-        let mut strategy = plan::strategy(vec![Step::Label(LABEL.to_owned())], BAKE).ok();
+        let steps = match self.case.place {
+            Place::Share { percent, .. } => {
+                [100, 500].map(|scale| Step::BasisPoints(percent * scale)).into()
+            }
+            Place::Hosts | Place::Sidecars => vec![Step::Label(LABEL.to_owned())],
+        };
+        let mut strategy = plan::strategy(steps, BAKE).ok();
         if let Some(strategy) = &mut strategy {
             strategy.gates.failing_max = (self.case.incident == Incident::ToleratedLoss).into();
             strategy.limits.rolls_back_on_stall = true;
-            strategy.limits.progress_deadline_ms = Some(DEADLINE.as_millis() as u32);
+            let is_held = self.case.incident == Incident::FewPlayers && self.reasons.is_empty();
+            strategy.limits.evaluations_min = is_held.then_some(u32::MAX);
+            let deadline = if is_held { BAKE * 9 } else { DEADLINE };
+            strategy.limits.progress_deadline_ms = Some(deadline.as_millis() as u32);
         }
         let writes_count = self.fleet.cluster.observer.timeline.writes.len();
         for _ in 0..ROLLOUT_MAX.as_secs() / SETTLING.as_secs() {
@@ -184,7 +226,7 @@ impl Pipeline {
     fn outcome(&mut self) -> Option<Outcome> {
         let write = self.fleet.cluster.observer.timeline.writes.last()?;
         let end = Some(&write.directive).filter(|directive| directive.rollout.is_none())?;
-        let step = write.base.as_ref()?.rollout.as_ref()?.step + 1;
+        let step = step_of(write.base.as_ref()?)?;
         let is_quarantined = end.quarantined.iter().any(|entry| entry.version == self.fleet.target);
         self.reasons.push(end.reason.clone());
         Some(match end.target == self.fleet.target {
@@ -194,6 +236,10 @@ impl Pipeline {
             false => Outcome::Inconclusive { step },
         })
     }
+}
+
+fn step_of(directive: &Directive) -> Option<u8> {
+    Some(directive.rollout.as_ref()?.step + 1)
 }
 
 impl fmt::Display for Score {
@@ -212,6 +258,7 @@ impl fmt::Display for Score {
         }
         let findings = Vec::from_iter(self.findings.iter().map(String::as_str)).join(" ");
         let mark = if self.is_right() { "-" } else { "WRONG" };
-        write!(f, "{mark:7}{}", if findings.is_empty() { "-" } else { &findings })
+        let reach = self.reach.map_or("-".to_owned(), |percent| format!("{percent}%"));
+        write!(f, "{reach:7}{mark:7}{}", if findings.is_empty() { "-" } else { &findings })
     }
 }

@@ -18,6 +18,8 @@ const JOB: Duration = Duration::from_secs(1);
 const JOB_PAUSE: Duration = Duration::from_secs(4);
 /// The time for which a server works on a harmful version.
 const ONSET: Duration = Duration::from_secs(4);
+const LATE_ONSET: Duration = Duration::from_secs(25);
+const START: Duration = Duration::from_secs(1);
 const REPEATED_HANG: Duration = Duration::from_secs(13);
 
 pub(super) struct Seat {
@@ -42,6 +44,8 @@ struct Process {
     /// The start, or the end of the last hang.
     working_since: Time,
     service: Service,
+    /// Whether its host served the version under test at its start.
+    began_on_version: bool,
 }
 
 /// The surroundings of a seat in one frame.
@@ -65,7 +69,8 @@ impl Seat {
     /// Returns how the process ends in this frame, if it does.
     pub(super) fn run_frame(&mut self, frame: Frame) -> Option<Exit> {
         let now = frame.now;
-        let is_wanted = frame.has_players || self.program != Program::Match;
+        let is_wanted =
+            frame.has_players || !matches!(self.program, Program::Match | Program::PinnedMatch);
         if self.starts_at.take_if(|at| *at <= now && is_wanted).is_some() {
             self.start(frame);
         }
@@ -78,9 +83,15 @@ impl Seat {
             return None;
         }
         let allocated = process.allocated?;
-        let meets_fault = frame.exposure.is_some_and(|exposure| match process.length {
+        let is_pinned = self.program == Program::PinnedMatch && !process.began_on_version;
+        let onset = if self.harm == Harm::LateSignal { LATE_ONSET } else { ONSET };
+        let exposure = frame.exposure.filter(|_| !is_pinned);
+        let meets_fault = exposure.is_some_and(|exposure| match process.length {
+            _ if self.harm == Harm::AtStart => {
+                process.began_on_version && is_reached(allocated.plus(START), now)
+            }
             Some(length) => is_reached(allocated.plus(length * 3 / 5), now),
-            None => exposure.min(now.since(process.working_since)) >= ONSET,
+            None => exposure.min(now.since(process.working_since)) >= onset,
         });
         match self.harm {
             _ if !meets_fault => {
@@ -93,7 +104,7 @@ impl Seat {
             | Harm::HangSome
             | Harm::HangTimeout
             | Harm::FullPool => None,
-            Harm::Signal => Some(Exit::Signal),
+            Harm::Signal | Harm::AtStart | Harm::LateSignal => Some(Exit::Signal),
             Harm::Error => Some(Exit::Error),
             Harm::ExitZero => Some(Exit::Zero),
             Harm::HalfSignal => self.turn.is_multiple_of(2).then_some(Exit::Signal),
@@ -113,9 +124,11 @@ impl Seat {
         Some(requests)
     }
 
-    fn start(&mut self, Frame { now, has_players, .. }: Frame) {
+    fn start(&mut self, Frame { now, has_players, exposure, .. }: Frame) {
         let length = match self.program {
-            Program::Match | Program::WarmMatch => Some(self.rng.duration(MATCH)),
+            Program::Match | Program::PinnedMatch | Program::WarmMatch => {
+                Some(self.rng.duration(MATCH))
+            }
             Program::Job => Some(JOB),
             Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
                 None
@@ -135,6 +148,7 @@ impl Seat {
             hung_at: None,
             working_since: now,
             service: Service::default(),
+            began_on_version: exposure.is_some(),
         });
     }
 
@@ -152,6 +166,17 @@ impl Seat {
         Some(Server { state, has_exit_status: matches!(exit, Exit::Zero | Exit::Error), ..server? })
     }
 
+    /// Returns whether the process keeps an earlier version than the one under test.
+    pub(super) fn is_pinned(&self) -> bool {
+        self.program == Program::PinnedMatch
+            && self.process.as_ref().is_some_and(|process| !process.began_on_version)
+    }
+
+    /// Returns the start of the running process.
+    pub(super) fn started(&self) -> Option<Time> {
+        self.process.as_ref().map(|process| process.started)
+    }
+
     pub(super) fn is_working(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.hung_at.is_none())
     }
@@ -161,7 +186,7 @@ impl Seat {
         let process = self.process.as_ref()?;
         let name = match self.program {
             Program::Supervised | Program::Unsupervised => "world",
-            Program::Match => "arena",
+            Program::Match | Program::PinnedMatch => "arena",
             Program::WarmMatch => "match:arena",
             Program::Job => "export",
             Program::Service => "api",
