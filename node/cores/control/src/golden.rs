@@ -82,6 +82,7 @@ fn report(flags: u16) -> Report {
             lengths: Lengths::default(),
             integrity: Default::default(),
             requests: Default::default(),
+            uptimes: Default::default(),
         }],
         kills: 305,
         addr: "game-1:7601".into(),
@@ -421,6 +422,19 @@ fn report_with_lost_servers_and_clean_exits() {
     let runs = [("hunt/beta".into(), runs()), ("hunt/prod".into(), counted)].into();
     let report = Report { level: 8, rollouts: vec![part], runs, ..Report::default() };
     let bytes = golden("report-losses.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_uptimes() {
+    let part = report(0).rollouts.remove(0);
+    let servers = [("world", 9), ("world", 3), ("", 1)];
+    let servers =
+        servers.map(|(name, seconds)| (name.into(), std::time::Duration::from_secs(seconds)));
+    let uptimes = cairn_games::Uptimes::of(&servers, std::time::Duration::from_secs(5));
+    let report =
+        Report { level: 8, rollouts: vec![Participation { uptimes, ..part }], ..Report::default() };
+    let bytes = golden("report-uptimes.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

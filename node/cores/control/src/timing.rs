@@ -88,6 +88,8 @@ pub(crate) const CHECK_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200
 pub(crate) const OVERDUE_AFTER: Duration = Duration::from_secs(5);
 /// The time within which a healthy game reports progress.
 pub(crate) const PROGRESS_EXPECTED: Duration = Duration::from_secs(2);
+/// A lost canary is not replaced while a node is likely to join the step within this time.
+pub(crate) const TURNOVER_PERIOD: Duration = Duration::from_secs(60);
 /// The longest wait for other nodes' error rates before a canary is compared without them.
 pub(crate) const BASELINE_WAIT: Duration = Duration::from_secs(5);
 /// A shorter record counts as this long, so that one ending just before activation shows no high rate.

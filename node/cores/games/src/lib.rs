@@ -8,6 +8,7 @@ pub mod probe;
 mod requests;
 mod runs;
 mod timing;
+mod uptime;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,6 +31,7 @@ pub use self::runs::ledger::{Ledger, Membership};
 pub use self::runs::watch::{Verdict, Watch};
 pub use self::runs::{CleanExits, Counts, Record, Runs, Subject};
 pub use self::timing::{LOAD_WAIT, SHORT_MAX};
+pub use self::uptime::{UptimeGate, Uptimes};
 
 /// Maximum number of versions in a [`History`]: the live version, a baseline and a superseded canary.
 const VERSIONS_MAX: usize = 3;

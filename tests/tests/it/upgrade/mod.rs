@@ -10,6 +10,7 @@ mod load;
 mod loot;
 mod monthly;
 mod release;
+mod replacement;
 mod revocation;
 mod scopes;
 mod targeting;

@@ -130,6 +130,7 @@ mod tests {
         let canary = Tally { game_ms, exits, ..Tally::default() };
         let part = Participation {
             requests: Default::default(),
+            uptimes: Default::default(),
             channel: "h/p".to_owned(),
             generation,
             included: true,

@@ -27,7 +27,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_core::files::Integrity;
-use cairn_games::{GameHealth, Lengths, Loading, Measurements, RequestCounts, Runs, Servers};
+use cairn_games::{
+    GameHealth, Lengths, Loading, Measurements, RequestCounts, Runs, Servers, Uptimes,
+};
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
 use cairn_types::health::Refusal;
@@ -226,6 +228,9 @@ pub(crate) struct Participation {
     /// Not reported before 0.10.
     #[serde(skip)]
     pub(crate) requests: RequestCounts,
+    /// Not reported before 0.10.
+    #[serde(skip)]
+    pub(crate) uptimes: Uptimes,
 }
 
 /// A node's view of the coordinator.

@@ -83,6 +83,10 @@ impl Report {
                         .rollouts
                         .iter_mut()
                         .any(|part| !std::mem::take(&mut part.servers.programs).is_empty())
+                    || self
+                        .rollouts
+                        .iter_mut()
+                        .any(|part| std::mem::take(&mut part.uptimes) != Default::default())
                     || self.relayed.pop().is_some())
             {
                 continue;

@@ -31,6 +31,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(13, &mut report.stranded_games);
     visitor.field(14, &mut report.unserved_channels);
     visitor.sparse_column(15, &mut report.rollouts, |part| &mut part.requests);
+    visitor.sparse_column(16, &mut report.rollouts, |part| &mut part.uptimes);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

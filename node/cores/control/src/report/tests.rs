@@ -16,6 +16,7 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
     };
     let rollout = |channel| Participation {
         requests: Default::default(),
+        uptimes: Default::default(),
         channel,
         generation: 7,
         included: true,

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use cairn_core::files::Integrity;
 use cairn_games::Hold;
-use cairn_gossip::rollout::{FULL_SHARE, rank};
-use cairn_gossip::{NodeId, Rollout, Step};
+use cairn_gossip::{NodeId, Rollout};
 use cairn_types::channels::Node;
 use cairn_types::duration::show;
 use cairn_types::text::name_list;
@@ -31,6 +30,8 @@ pub(super) struct Participant {
     pub(super) integrity: Integrity,
     /// The current step added the node.
     pub(super) is_new: bool,
+    /// The node joined the fleet during the current step.
+    pub(super) has_joined: bool,
     pub(super) stage: Stage,
 }
 
@@ -121,7 +122,7 @@ pub(super) fn canaries_count(nodes: &[Participant]) -> usize {
     canaries(nodes).count()
 }
 
-fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participant> {
+pub(super) fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participant> {
     nodes.iter().filter(|node| {
         matches!(
             node.stage,
@@ -244,35 +245,10 @@ pub(super) fn assess(
     }
 }
 
-/// Returns the [`Rollout::widened`] that replaces any lost canaries, or adds one with servers if none has any. `peak` is the step's highest canary
-/// count. Only percentage steps are refilled, up to their share: zones and labels are the operator's choice
-/// of nodes.
-pub(super) fn replacement(rollout: &Rollout, nodes: &[Participant], peak: usize) -> Option<u16> {
-    if rollout.paused
-        || nodes.iter().any(|node| matches!(node.stage, Stage::Unreported | Stage::Silent))
-    {
-        return None;
-    }
-    let begun = rollout.steps.iter().take(usize::from(rollout.step) + 1);
-    let part = begun
-        .filter_map(|step| if let Step::BasisPoints(part) = step { Some(*part) } else { None })
-        .max()?;
-    let spare = at_stage(nodes, &Stage::Baseline).filter(|node| node.has_games);
-    let mut ranks: Vec<_> =
-        spare.map(|one| (rank(rollout.salt, &one.node), one.has_servers)).collect();
-    ranks.sort_unstable();
-    let is_empty = |node: &Participant| node.stage == Stage::Active && !node.has_servers;
-    let needed = ranks.iter().position(|(_, has_servers)| *has_servers);
-    let needed = needed.filter(|_| canaries(nodes).all(is_empty)).map_or(0, |index| index + 1);
-    let canaries = canaries_count(nodes);
-    let share = ((canaries + ranks.len()) * usize::from(part)).div_ceil(usize::from(FULL_SHARE));
-    ranks.truncate(share.min(peak.max(1)).saturating_sub(canaries).max(needed));
-    ranks.last().map(|(rank, _)| rank + 1).filter(|widened| *widened > rollout.widened)
-}
-
 #[cfg(test)]
 pub(super) mod tests {
-    use cairn_gossip::{BundleRef, Gates, Limits, Selector};
+    use cairn_gossip::rollout::FULL_SHARE;
+    use cairn_gossip::{BundleRef, Gates, Limits, Step};
     use cairn_merkle::Digest;
 
     use super::Stage::{Activating, Active, Baseline, Pending, Pinned, Unreported};
@@ -308,6 +284,7 @@ pub(super) mod tests {
             has_servers: false,
             integrity: Integrity::Intact,
             is_new: false,
+            has_joined: false,
             stage: stage.clone(),
         };
         (0..).zip(stages).map(node).collect()
@@ -382,36 +359,6 @@ pub(super) mod tests {
         assert_eq!(check(1, None, &[Active, failed(), failed()]), Health::Failing);
         assert_eq!(check(0, Some(2_500), &[Active, Active, Active, failed()]), Health::Healthy);
         assert_eq!(check(0, Some(2_500), &[Active, Active, Baseline, failed()]), Health::Failing);
-    }
-
-    #[test]
-    fn lost_canaries_are_replaced_up_to_the_share_of_the_step() {
-        let added = |rollout: Rollout, nodes: &[Participant], peak| {
-            let Some(widened) = replacement(&rollout, nodes, peak) else { return 0 };
-            let rollout = Rollout { steps: vec![Step::BasisPoints(0)], widened, ..rollout };
-            let outside = at_stage(nodes, &Baseline).map(|one| Selector {
-                node: &one.node,
-                zone: None,
-                labels: &[],
-                has_games: one.has_games,
-            });
-            outside.filter(|selector| rollout.includes(selector)).count()
-        };
-        let (half, mut fleet) = (
-            rollout(Step::BasisPoints(5_000)),
-            nodes(&[Active, Baseline, Baseline, Baseline, Baseline, Baseline]),
-        );
-        assert_eq!(added(half.clone(), &fleet, 1), 0, "the fleet grew, and no canary left");
-        assert_eq!(added(half.clone(), &fleet, 2), 1);
-        assert_eq!(added(half.clone(), &nodes(&[Pending, Pinned, Baseline, Baseline]), 2), 0);
-        assert_eq!(added(half.clone(), &fleet, 9), 2);
-        assert_eq!(added(half.clone(), &fleet[1..], 0), 1);
-        assert_eq!(added(Rollout { paused: true, ..half.clone() }, &fleet, 9), 0);
-        assert_eq!(added(rollout(Step::Label("canary".to_owned())), &fleet[1..], 1), 0);
-        fleet[1..].iter_mut().for_each(|node| node.has_servers = true);
-        assert_eq!(added(half.clone(), &fleet, 1), 1, "the only canary has no server");
-        fleet.iter_mut().for_each(|node| node.has_games = false);
-        assert_eq!(added(half, &fleet[1..], 1), 0);
     }
 
     #[test]

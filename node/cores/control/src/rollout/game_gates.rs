@@ -60,7 +60,7 @@ pub(super) struct GameGates {
     /// The most servers that have ended together with one sidecar.
     pod_size: u64,
     /// The last [`GameAssessment::is_routine`].
-    is_routine: bool,
+    pub(super) is_routine: bool,
     /// Whether an earlier step ended on that verdict. It stands, because the baseline stops growing in the last
     /// step, where one more server would otherwise hold the rollout for good.
     was_routine: bool,

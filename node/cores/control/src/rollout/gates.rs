@@ -15,6 +15,7 @@ use super::confirmation::Challenge;
 use super::edits::EditGate;
 use super::evidence::BREACH;
 use super::game_gates::is_few;
+use super::replacement::raised_share;
 use super::roster::Roster;
 use super::verdict::{Ending, Outcome, Verdict, Wait};
 use super::view::View;
@@ -62,6 +63,7 @@ impl Gates<'_> {
             self.routine(self.game_coverage()),
             metrics,
             Verdict::pass(self.roster.requests.summary().unwrap_or_default()),
+            Verdict::pass(raised_share(self.inputs.rollout).unwrap_or_default()),
         ]);
         self.review_withdrawal(self.enforce_deadline(all))
     }
@@ -71,6 +73,7 @@ impl Gates<'_> {
         Verdict::combine(&[
             self.edits.verdict(),
             self.routine(self.bake_gate()),
+            self.routine(self.uptime_gate()),
             self.routine(self.traffic_gate()),
             self.game_gate(),
         ])
@@ -140,6 +143,22 @@ impl Gates<'_> {
             Verdict::pass(reason)
         } else {
             Verdict::hold(Wait::Evidence, reason)
+        }
+    }
+
+    /// Returns whether the bake time is over, but was spread over several long-lived servers.
+    pub(super) fn awaits_uptime(&self) -> bool {
+        self.step.is_baked(self.inputs.rollout) && self.roster.uptime.is_waiting()
+    }
+
+    fn uptime_gate(&self) -> Verdict {
+        if self.awaits_uptime() {
+            Verdict::hold(
+                Wait::Evidence,
+                "waiting for one server to stay up for the whole bake time",
+            )
+        } else {
+            Verdict::pass("")
         }
     }
 

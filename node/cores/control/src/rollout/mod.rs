@@ -22,6 +22,7 @@ mod leader;
 mod loss;
 mod metric_gates;
 mod participation;
+mod replacement;
 mod restarts;
 mod roster;
 mod silence;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cairn_core::files::Integrity;
 use cairn_core::{Agent, StageFault};
-use cairn_games::{Lengths, Measurements, Observation, RequestCounts, Servers, Tally};
+use cairn_games::{Lengths, Measurements, Observation, RequestCounts, Servers, Tally, Uptimes};
 use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::requests::Requests;
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
@@ -48,6 +48,7 @@ struct LocalState {
     reported: Measurements,
     reported_servers: Servers,
     reported_lengths: Lengths,
+    reported_uptimes: Uptimes,
     reported_evaluations: u32,
     /// The requests on the new version before this attempt.
     earlier_requests: Option<Requests>,
@@ -102,6 +103,7 @@ impl Gatekeeper {
         let servers = Servers { is_partly_reloaded: reloaded > Some(0), ..games.servers.clone() };
         if is_on_target || version == Some(rollout.baseline.digest) {
             part.count_games(is_on_target, games, servers, is_due, is_final);
+            part.count_uptimes(games, rollout, is_due);
         }
         if is_due {
             part.refreshed_at = Some(now);
@@ -133,6 +135,7 @@ impl Gatekeeper {
             servers: part.reported_servers.clone(),
             lengths: part.reported_lengths,
             requests: part.reported_requests,
+            uptimes: part.reported_uptimes.clone(),
             integrity: part.bake_repair(integrity, rollout, now),
         };
         self.0.insert(channel.to_owned(), (identity, part));
@@ -235,6 +238,14 @@ impl LocalState {
         }
         if is_urgent || is_due {
             self.reported_servers = servers;
+        }
+    }
+
+    /// A step may be waiting for a program's first baked server, so that is reported at once.
+    fn count_uptimes(&mut self, games: &Observation, rollout: &Rollout, is_due: bool) {
+        let uptimes = Uptimes::of(&games.uptimes, Duration::from_millis(rollout.bake_ms.into()));
+        if is_due || !uptimes.baked().eq(self.reported_uptimes.baked()) {
+            self.reported_uptimes = uptimes;
         }
     }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_games::{Adoption, GameState, Hold, RequestGate, Servers, Tally};
+use cairn_games::{Adoption, GameState, Hold, RequestGate, Servers, Tally, UptimeGate};
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::status::Down;
 use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
@@ -13,7 +13,7 @@ use cairn_types::status::{Rejection, is_transient};
 
 use super::Identity;
 use super::assessment::{
-    Health, Participant, Stage, assess, failing, is_served, tolerates_silence,
+    Health, Participant, Stage, assess, at_stage, failing, is_served, tolerates_silence,
 };
 use super::clock::{Restart, Setback, StepClock};
 use super::evidence::{BREACH, BootStats, Evidence};
@@ -41,6 +41,7 @@ pub(super) struct Roster {
     pub(super) silence: Silence,
     pub(super) games: GameGates,
     pub(super) requests: RequestGate,
+    pub(super) uptime: UptimeGate,
     pub(super) nodes: Vec<Participant>,
     /// Whether some canary has had an incident.
     pub(super) has_incident: bool,
@@ -66,6 +67,7 @@ impl Roster {
             silence: Silence::default(),
             games: GameGates::default(),
             requests: RequestGate::default(),
+            uptime: UptimeGate::default(),
             nodes: Vec::new(),
             has_incident: false,
             has_baseline_loss: false,
@@ -131,6 +133,7 @@ impl Roster {
         }
         if !rollout.limits.ignores_games {
             self.apply_assessment(&assessment, &witnesses, view.defects);
+            self.record_uptimes(directive, view);
         }
         let name = |node: Option<NodeId>| {
             let node = node.filter(|node| !failures.contains_key(node))?;
@@ -251,6 +254,14 @@ impl Roster {
         let bake = Duration::from_millis(rollout.bake_ms.into());
         self.games.runs = view.runs.get(channel).cloned().unwrap_or_default();
         self.games.record(witnesses, self.evidence.baseline, total, is_usable, bake, view.now)
+    }
+
+    fn record_uptimes(&mut self, directive: &Directive, view: &View<'_>) {
+        let at = |stage| {
+            let reports = at_stage(&self.nodes, stage).filter_map(|one| view.report(&one.node));
+            reports.filter_map(|report| Some(&report.rollout(&directive.channel)?.uptimes))
+        };
+        self.uptime.observe(at(&Stage::Active), at(&Stage::Baseline));
     }
 
     /// Records the requests, and returns the canaries that fail by them. Only controllers get the counts in time.
@@ -374,6 +385,7 @@ impl Roster {
             is_new: report
                 .and_then(|report| report.rollout(&directive.channel))
                 .is_some_and(|part| part.added_by == Some(step.index)),
+            has_joined: fleet.get(&node).is_some_and(|one| one.known_since > step.started_at),
             stage,
         };
         let live = |node, name, report: Option<&Report>| {
@@ -564,6 +576,7 @@ mod tests {
             };
             let part = Participation {
                 requests: Default::default(),
+                uptimes: Default::default(),
                 channel,
                 generation,
                 included: true,

@@ -9,16 +9,18 @@ use cairn_gossip::{Directive, Rollout, Time};
 use cairn_merkle::Digest;
 
 use super::assessment::{Health, is_mostly_deferred};
-use super::clock::{Setback, StepClock};
+use super::clock::{Setback, StepClock, deadline};
 use super::confirmation::Challenge;
 use super::edits::EditGate;
 use super::evidence::Evidence;
 use super::gates::{Gates, Inputs};
 use super::metric_gates::GateState;
+use super::replacement::Vacancies;
 use super::roster::Roster;
 use super::verdict::{Verdict, Wait};
 use super::view::View;
-use crate::timing::DETECTION_TIME;
+use crate::fleet::Member;
+use crate::timing::{DETECTION_TIME, TURNOVER_PERIOD};
 
 /// One running rollout, as of the last observation.
 #[derive(Debug)]
@@ -37,6 +39,8 @@ pub(super) struct RolloutState {
     pub(super) gates: BTreeMap<String, GateState>,
     /// The reasons for which metric gates and failed requests hold the step, according to the leader.
     pub(super) gate_holds: Vec<String>,
+    /// The [`Rollout::widened`] that replaces missing canaries now.
+    pub(super) replacement: Option<u16>,
     edits: EditGate,
 }
 
@@ -51,6 +55,7 @@ impl RolloutState {
             challenge: None,
             gates: BTreeMap::new(),
             gate_holds: Vec::new(),
+            replacement: None,
             edits: EditGate::default(),
         }
     }
@@ -83,6 +88,7 @@ impl RolloutState {
         self.update_challenge(inputs);
         self.update_gate_holds(inputs);
         self.time_server_holds(inputs);
+        self.plan_replacement(inputs);
 
         self.verdict = self.judge(inputs).verdict();
         let is_by_loss = self.verdict.fails() && self.judge(inputs).has_losses();
@@ -192,11 +198,27 @@ impl RolloutState {
         };
     }
 
+    fn plan_replacement(&mut self, inputs: Inputs<'_>) {
+        let Inputs { directive, rollout, view, .. } = inputs;
+        let is_recent = |one: &&Member| view.now.since(one.known_since) < TURNOVER_PERIOD;
+        let recent = view.fleet.all().filter(is_recent).filter_map(|one| one.report.as_deref());
+        let vacancies = Vacancies {
+            canaries_peak: self.step.canaries_peak,
+            recent_joins: recent
+                .filter(|one| !one.no_games && one.channel(&directive.channel).is_some())
+                .count(),
+            may_wait: self.step.waited < deadline(rollout) / 4,
+            is_suspect: self.roster.has_incident && !self.roster.games.is_routine,
+        };
+        self.replacement = vacancies.replacement(rollout, &self.roster.nodes);
+    }
+
     /// Tells the clock whether servers hold the step.
     fn time_server_holds(&mut self, inputs: Inputs<'_>) {
         let worst = self.judge(inputs).server_holds().map(|(_, (hold, _))| *hold).min();
-        let awaits_evidence =
-            self.roster.games.wait(false).is_some() || self.edits.worst() == Integrity::Repaired;
+        let awaits_evidence = self.roster.games.wait(false).is_some()
+            || self.edits.worst() == Integrity::Repaired
+            || self.judge(inputs).awaits_uptime();
         self.step.is_baking_again = worst.map_or(awaits_evidence, |hold| hold == Hold::Baking);
         let went_down = inputs.health != Health::Failing
             && worst.is_some_and(|hold| hold.is_down() && hold != Hold::Inherited);

@@ -39,6 +39,7 @@ fn report(directive: &Directive, is_canary: bool, timeline: &str, nonce: Option<
         hold.or(timeline.chars().rev().take(3).any(|symbol| symbol == 'h').then_some(Hold::Baking));
     let mut part = Participation {
         requests: Default::default(),
+        uptimes: Default::default(),
         channel: directive.channel.clone(),
         generation: directive.generation,
         included: is_canary,

@@ -8,7 +8,7 @@ use cairn_gossip::{Directive, NodeId, Replica, Time};
 use cairn_types::channels::{Progress, StepState};
 use cairn_types::duration::format_exact;
 
-use super::assessment::{Stage, at_stage, is_served, replacement};
+use super::assessment::{Stage, at_stage, is_served};
 use super::clock::deadline;
 use super::evidence::Evidence;
 use super::identity;
@@ -205,20 +205,15 @@ impl Rollouts {
         directive: &Directive,
         may_widen: bool,
     ) -> Option<(RolloutAction, String)> {
-        let (tracked, rollout) =
-            (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
+        let tracked = self.running.get(&directive.channel)?;
         match tracked.verdict.action() {
             _ if directive.freeze => None,
             Some(action) => Some((action, tracked.verdict.reason.clone())),
             _ if !may_widen => None,
-            _ => {
-                let widened =
-                    replacement(rollout, &tracked.roster.nodes, tracked.step.canaries_peak)?;
-                Some((
-                    RolloutAction::Widen(widened),
-                    "a canary left or has no server, so another node was added".to_owned(),
-                ))
-            }
+            _ => Some((
+                RolloutAction::Widen(tracked.replacement?),
+                "a canary left or has no server, so another node was added".to_owned(),
+            )),
         }
     }
 

@@ -33,6 +33,10 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
+    pub(super) fn report(&self, node: &NodeId) -> Option<&Report> {
+        if *node == self.boot.0 { Some(self.own) } else { self.fleet.get(node)?.report.as_deref() }
+    }
+
     /// Returns the reports of all nodes, including this one and those that are down.
     pub(super) fn reports(&self) -> impl Iterator<Item = (BootId, &Report)> {
         let others = self.fleet.all();

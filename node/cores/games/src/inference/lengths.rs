@@ -111,6 +111,11 @@ impl Recorder {
         }
     }
 
+    /// Returns a running server's program, and the time for which it has been up on the live version.
+    pub(crate) fn uptime(&self, server: &Server, now: Time) -> (String, Duration) {
+        (key(server).to_owned(), server.worked_for().min(now.since(self.version_since)))
+    }
+
     pub(crate) fn lengths(&self, now: Time) -> Lengths {
         let seen = |within: Duration| {
             let programs =

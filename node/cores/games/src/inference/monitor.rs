@@ -50,6 +50,8 @@ pub struct Observation {
     pub vacated: BTreeSet<u64>,
     pub servers: Servers,
     pub lengths: Lengths,
+    /// During a rollout, the program of each server that is up, and its time on the node's version.
+    pub uptimes: Vec<(String, Duration)>,
     pub adoption: Adoption,
     /// The error of a probe that fails this canary.
     pub probe_error: Option<String>,
@@ -432,8 +434,10 @@ impl Monitor {
         };
         let failed = judged().find(|slot| slot.server.has_failed);
         let quiet_for = with(Status::Up).map(|slot| slot.server.quiet_for).max();
+        let up = self.slots.iter().filter(|slot| self.rollout.is_some() && slot.is_up());
         Observation {
             servers,
+            uptimes: up.map(|slot| self.lengths.uptime(&slot.server, now)).collect(),
             lengths: self.lengths.lengths(now),
             probe_error: failed.and_then(|slot| slot.server.error.clone()),
             quiet_for: with(Status::Starting)

@@ -1,0 +1,124 @@
+//! The evidence that a server can stay up on a version for the bake time.
+//!
+//! A step's clock adds up the time of successive canaries. That is right for matches, which end by themselves. A
+//! long-lived server that is scaled in, however, takes with it a crash that would have come a little later.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::runs::Kind;
+
+/// Maximum number of programs in a report.
+const PROGRAMS_MAX: usize = 16;
+
+/// The servers of one program that are up.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Count {
+    up: u32,
+    /// Those that have been up on the node's version for the bake time.
+    baked: u32,
+}
+
+/// A node's servers by program, without declared matches.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Uptimes(BTreeMap<String, Count>);
+
+impl Uptimes {
+    /// Counts servers, each with its program and its time on the node's version.
+    pub fn of(servers: &[(String, Duration)], bake: Duration) -> Uptimes {
+        let mut programs = BTreeMap::<String, Count>::new();
+        for (name, uptime) in servers.iter().filter(|(name, _)| Kind::of(name) != Kind::Match) {
+            if programs.len() < PROGRAMS_MAX || programs.contains_key(name) {
+                let count = programs.entry(name.clone()).or_default();
+                count.up += 1;
+                count.baked += u32::from(*uptime >= bake);
+            }
+        }
+        Uptimes(programs)
+    }
+
+    /// Returns the programs of which a server has been up for the bake time.
+    pub fn baked(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().filter(|(_, count)| count.baked > 0).map(|(name, _)| name)
+    }
+}
+
+/// The state of the gate in one rollout. A server that has baked in one step also counts for the later ones.
+#[derive(Debug, Default)]
+pub struct UptimeGate {
+    is_passed: bool,
+    is_waiting: bool,
+}
+
+impl UptimeGate {
+    /// Takes the current servers of the canaries that run the version, and of the baseline.
+    pub fn observe<'a>(
+        &mut self,
+        canaries: impl Iterator<Item = &'a Uptimes>,
+        baseline: impl Iterator<Item = &'a Uptimes>,
+    ) {
+        let mut majorities = BTreeMap::<&String, i64>::new();
+        for (name, count) in baseline.flat_map(|node| &node.0) {
+            *majorities.entry(name).or_default() +=
+                i64::from(count.baked) * 2 - i64::from(count.up);
+        }
+        // Canaries that only play matches must not wait for a lobby that runs elsewhere.
+        let lasting = BTreeSet::from_iter(
+            majorities.into_iter().filter(|(_, lead)| *lead > 0).map(|(name, _)| name),
+        );
+        self.is_waiting = false;
+        for (_, count) in
+            canaries.flat_map(|node| &node.0).filter(|(name, _)| lasting.contains(name))
+        {
+            self.is_waiting = true;
+            self.is_passed |= count.baked > 0;
+        }
+    }
+
+    /// Returns whether the step still needs a server that has stayed up for the bake time.
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting && !self.is_passed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses `PROGRAM=SECONDS ...`. The bake time is 30 s.
+    fn node(servers: &str) -> Uptimes {
+        let server = |text: &str| {
+            let (name, seconds) = text.split_once('=').unwrap();
+            (name.to_owned(), Duration::from_secs(seconds.parse().unwrap()))
+        };
+        Uptimes::of(
+            &Vec::from_iter(servers.split_whitespace().map(server)),
+            Duration::from_secs(30),
+        )
+    }
+
+    #[test]
+    fn one_server_must_bake_while_most_of_its_program_last_on_the_baseline() {
+        for (canary_states, baseline, is_waiting) in [
+            (&["zone=18", "zone=12"][..], "zone=90 zone=90 zone=5", true),
+            (&["zone=29 zone=29"], "zone=90", true),
+            (&["zone=30 zone=1"], "zone=90", false),
+            (&["zone=30", "zone=1"], "zone=90", false),
+            (&["zone=12"], "zone=90 zone=5", false),
+            (&["zone=12"], "", false),
+            (&["match:arena=12"], "match:arena=90", false),
+            (&["arena=12"], "lobby=90 lobby=90 arena=9", false),
+            (&["zone=12 arena=30"], "zone=90 arena=9", true),
+            // An agent before 0.10 reports no servers.
+            (&[""], "zone=90", false),
+        ] {
+            let mut gate = UptimeGate::default();
+            for canary in canary_states {
+                gate.observe([&node(canary)].into_iter(), [&node(baseline)].into_iter());
+            }
+            assert_eq!(gate.is_waiting(), is_waiting, "{canary_states:?} beside {baseline}");
+        }
+    }
+}
