@@ -7,6 +7,7 @@ pub(crate) mod freshness;
 pub(crate) mod frontier;
 pub(crate) mod journal;
 pub(crate) mod key_download;
+pub(crate) mod keys;
 pub(crate) mod log;
 pub(crate) mod marks;
 pub(crate) mod position_index;

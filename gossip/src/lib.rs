@@ -102,7 +102,7 @@ pub use types::defect::Defect;
 pub use types::fault::Fault;
 pub use types::id::{Dot, FleetId, Incarnation, NodeId, Peer, Stream};
 pub use types::member::Member;
-pub use types::paged::{Paged, Paging};
+pub use types::paged::{Paged, Paging, Swapped};
 pub use types::signature::Signature;
 pub use types::time::Time;
 pub use types::{address, id, paged, time};

@@ -219,7 +219,7 @@ impl Disk {
             Change::Replica(Write::Evicted(stream, summary)) => {
                 drop(self.evicted.insert(stream, summary))
             }
-            Change::Replica(Write::FetchedKeys(keys)) => self.fetched_keys.push(keys),
+            Change::Replica(Write::FetchedKeys(keys)) => self.fetched_keys.extend(keys.read()),
             Change::Replica(Write::Forwarded(events)) => self.forwarded = events,
             Change::Replica(Write::LogAges(ages)) => self.log_ages = ages,
             Change::Replica(Write::Replicated { before }) => self.replicated_before = Some(before),
@@ -329,7 +329,7 @@ impl Disk {
             dropped: self.dropped.values().copied().collect(),
             dropped_keys,
             evicted: self.evicted.clone(),
-            fetched_keys: self.fetched_keys.clone(),
+            fetched_keys: self.fetched_keys.iter().map(|row| log.paging().store(row)).collect(),
             forwarded: self.forwarded.clone(),
             lamport: self.lamport,
             log_ages: self.log_ages.clone(),

@@ -15,6 +15,7 @@ use crate::timing::{CHECKPOINT_INTERVAL, KEEPER_WAIT, RETENTION_MIN, UNREACHABLE
 use crate::types::fault::Fault;
 use crate::types::id::{Dot, NodeId, Peer, Stream};
 use crate::types::member::Member;
+use crate::types::paged::Swapped;
 use crate::wire::frame::{Body, Frame};
 
 /// Number of age marks per retention period.
@@ -134,7 +135,7 @@ impl Core {
     fn write_dropped(
         &mut self,
         incarnations: Vec<Dropped>,
-        keys: Vec<FetchedKeys>,
+        keys: Vec<Swapped<FetchedKeys>>,
         fx: &mut Effects<'_>,
     ) {
         let (first, lamport) = (self.events.log.first(), self.events.log.lamport);
@@ -179,7 +180,11 @@ impl Core {
 
     /// Handles the keys and topics of evicted events.
     pub(crate) fn on_evicted(&mut self, peer: Peer, pages: Vec<EvictedPage>, fx: &mut Effects<'_>) {
-        if self.retention.download.receive(pages, fx.config.retention.keys_max) {
+        if self.retention.download.receive(
+            pages,
+            fx.config.retention.keys_max,
+            self.events.log.paging(),
+        ) {
             self.sync.anti_entropy.skip.on_keys(fx.now);
             self.accept_gaps(peer, self.retention.gaps.reported_by(&peer), fx);
         }

@@ -5,17 +5,28 @@ use std::collections::BTreeMap;
 use crate::causality::vector::VersionVector;
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
-use crate::records::evicted::{EvictedPage, REQUEST_STREAMS_MAX};
-use crate::records::keys::KeyKind;
+use crate::records::evicted::{Evicted, EvictedPage, REQUEST_STREAMS_MAX};
+use crate::records::keys::{KeyDigest, KeyKind};
 use crate::timing::KEY_DOWNLOAD_TIMEOUT;
 use crate::types::id::{Dot, Peer, Stream};
+use crate::types::paged::{Paging, Swapped};
 use crate::types::time::Time;
 use crate::wire::frame::Body;
+
+/// The keys of one stream that have arrived, in order.
+#[derive(Debug, Default)]
+pub(crate) struct Received {
+    /// The last event that `pages` cover.
+    pub(crate) through: u64,
+    pub(crate) pages: Vec<Swapped<Vec<(u64, KeyKind, KeyDigest)>>>,
+    pub(crate) summary: Evicted,
+    keys_count: usize,
+}
 
 /// The pages received for gaps that are not accepted yet. One request is outstanding at a time.
 #[derive(Debug, Default)]
 pub(crate) struct KeyDownload {
-    received: BTreeMap<Stream, EvictedPage>,
+    received: BTreeMap<Stream, Received>,
     outstanding: Option<(Peer, Time, Vec<Dot>)>,
 }
 
@@ -38,9 +49,14 @@ impl KeyDownload {
     }
 
     /// Stores a response, even a late one. Returns whether it made progress.
-    pub(crate) fn receive(&mut self, pages: Vec<EvictedPage>, keys_max: usize) -> bool {
+    pub(crate) fn receive(
+        &mut self,
+        pages: Vec<EvictedPage>,
+        keys_max: usize,
+        paging: &Paging,
+    ) -> bool {
         let Some((.., requested)) = &mut self.outstanding else { return false };
-        let key_count: usize = self.received.values().map(|page| page.keys.len()).sum();
+        let key_count: usize = self.received.values().map(|one| one.keys_count).sum();
         let requested_count = requested.len();
         for mut page in pages {
             let is_valid = page.through > page.after.seq && page.summary.is_valid();
@@ -51,19 +67,21 @@ impl KeyDownload {
             if key_count > keys_max.saturating_mul(KeyKind::ALL.len()) {
                 (page.keys, page.summary.keys_missing) = (Vec::new(), true);
             }
-            if let Some(mut earlier) = self.received.remove(&page.after.stream) {
-                earlier.keys.append(&mut page.keys);
-                page.keys = earlier.keys;
-                page.summary.keys_missing |= earlier.summary.keys_missing;
-            }
-            self.received.insert(page.after.stream, page);
+            // The index would need memory for each key that is out of order.
+            page.keys.retain(|(seq, ..)| (page.after.seq + 1..=page.through).contains(seq));
+            page.keys.sort_by_key(|(seq, ..)| *seq);
+            let received = self.received.entry(page.after.stream).or_default();
+            page.summary.keys_missing |= received.summary.keys_missing;
+            (received.through, received.summary) = (page.through, page.summary);
+            received.keys_count += page.keys.len();
+            received.pages.extend((!page.keys.is_empty()).then(|| paging.store(&page.keys)));
         }
         self.outstanding.take_if(|(.., requested)| requested.len() < requested_count).is_some()
     }
 
     /// Removes a stream's pages and cancels its outstanding request, whose response would no longer be
     /// contiguous.
-    pub(crate) fn take(&mut self, stream: &Stream) -> Option<EvictedPage> {
+    pub(crate) fn take(&mut self, stream: &Stream) -> Option<Received> {
         if let Some((.., requested)) = &mut self.outstanding {
             requested.retain(|after| after.stream != *stream);
         }

@@ -15,11 +15,11 @@ use self::deduplication::LabelRun;
 use crate::causality::incarnations::Incarnations;
 use crate::causality::vector::VersionVector;
 use crate::events::frontier::Frontier;
+use crate::events::keys::Keys;
 use crate::events::position_index::PositionIndex;
 use crate::records::dropped::Dropped;
 use crate::records::evicted::Evicted;
 use crate::records::header::BatchHeader;
-use crate::records::keys::Keys;
 use crate::types::id::{Dot, NodeId, Stream};
 use crate::types::paged::{Paged, Paging};
 use crate::types::time::Time;
@@ -60,7 +60,7 @@ pub(crate) struct RepairBatch {
     pub(crate) bytes: u64,
 }
 
-/// The log index. Batches are [`Paged`]; event and idempotency keys are in memory, up to `Config::keys_max`.
+/// The log index. It is [`Paged`], and has up to `Config::keys_max` keys of each kind.
 #[derive(Debug)]
 pub(crate) struct Log {
     /// This node's current and former ids.
@@ -94,7 +94,7 @@ impl Log {
             entries: Paged::new(paging.clone()),
             positions: PositionIndex::new(paging.clone()),
             labels: Paged::new(paging.clone()),
-            keys: Keys::default(),
+            keys: Keys::new(paging),
             evicted: BTreeMap::new(),
             summaries: BTreeMap::new(),
             appended: (0, 0),
@@ -106,6 +106,10 @@ impl Log {
             events: 0,
             bytes: 0,
         }
+    }
+
+    pub(crate) fn paging(&self) -> &Paging {
+        self.entries.paging()
     }
 
     pub(crate) fn next_position(&self) -> u64 {

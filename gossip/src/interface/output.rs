@@ -19,6 +19,7 @@ use crate::records::notice::Notice;
 use crate::types::address::Address;
 use crate::types::fault::Fault;
 use crate::types::id::{Dot, NodeId, Peer, Stream};
+use crate::types::paged::Swapped;
 use crate::types::time::Time;
 use crate::wire::frame::Frame;
 
@@ -91,8 +92,9 @@ pub enum Write {
     },
     /// Replaces the summary of a stream's evicted events. It expires with the stream's epoch.
     Evicted(Stream, Evicted),
-    /// Adds the keys of events that this node never had. They expire with their stream's epoch.
-    FetchedKeys(FetchedKeys),
+    /// Adds the keys of events that this node never had. They expire with their stream's epoch. If they cannot be
+    /// read, the whole write must fail.
+    FetchedKeys(Swapped<FetchedKeys>),
     /// Replaces the record of this ephemeral node's latest events in its hosts' streams.
     Forwarded(VersionVector),
     /// Replaces the age checkpoints: log positions with their minimum ages.

@@ -14,7 +14,7 @@ use crate::records::head::{BlobRef, BundleHead};
 use crate::records::header::BatchHeader;
 use crate::records::notice::Notice;
 use crate::types::id::{Dot, NodeId, Stream};
-use crate::types::paged::{Paged, Paging};
+use crate::types::paged::{Paged, Paging, Swapped};
 
 /// A bundle whose envelope is stored and was verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +45,7 @@ pub struct Recovered {
     /// The last [`crate::Write::Evicted`] of each stream.
     pub evicted: BTreeMap<Stream, Evicted>,
     /// Every [`crate::Write::FetchedKeys`] that is neither displaced nor expired.
-    pub fetched_keys: Vec<FetchedKeys>,
+    pub fetched_keys: Vec<Swapped<FetchedKeys>>,
     /// The last [`crate::Write::Forwarded`].
     pub forwarded: VersionVector,
     /// The highest Lamport time of dropped batches.

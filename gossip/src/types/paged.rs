@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::fmt::Debug;
+use std::marker::PhantomData;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -52,6 +53,48 @@ impl Default for Paging {
     }
 }
 
+impl Paging {
+    /// Stores a value as one page.
+    pub fn store<T: Serialize>(&self, value: &T) -> Swapped<T> {
+        // Writing to memory cannot fail.
+        let bytes = postcard::to_stdvec(value).unwrap_or_default();
+        let swapped = self.swap.clone().and_then(|swap| swap.write(&bytes));
+        let length_bytes = bytes.len();
+        Swapped {
+            page: swapped.unwrap_or_else(|| Arc::new(bytes)),
+            length_bytes,
+            value: PhantomData,
+        }
+    }
+}
+
+/// A value that is stored as one page.
+#[derive(Clone, Debug)]
+pub struct Swapped<T> {
+    page: Arc<dyn Page>,
+    length_bytes: usize,
+    value: PhantomData<fn() -> T>,
+}
+
+impl<T: DeserializeOwned> Swapped<T> {
+    /// Returns `None` as [`Page::read`] does.
+    pub fn read(&self) -> Option<T> {
+        postcard::from_bytes(&self.page.read()?).ok()
+    }
+
+    pub fn length_bytes(&self) -> usize {
+        self.length_bytes
+    }
+}
+
+impl<T> PartialEq for Swapped<T> {
+    fn eq(&self, other: &Swapped<T>) -> bool {
+        self.page.read() == other.page.read()
+    }
+}
+
+impl<T> Eq for Swapped<T> {}
+
 /// A FIFO queue with random access.
 #[derive(Clone, Debug)]
 pub struct Paged<T> {
@@ -59,7 +102,7 @@ pub struct Paged<T> {
     /// Total number of entries dropped from the front.
     dropped: usize,
     /// Full pages, oldest first, each with its last entry.
-    pages: VecDeque<(T, Arc<dyn Page>)>,
+    pages: VecDeque<(T, Swapped<Vec<T>>)>,
     /// The last, partial page.
     tail: Vec<T>,
     /// Decoded pages by their number, the most recently used first.
@@ -99,11 +142,8 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
             return self.tail.push(entry);
         }
         self.tail.push(entry.clone());
-        // Writing to memory cannot fail.
-        let bytes = postcard::to_stdvec(&self.tail).unwrap_or_default();
+        self.pages.push_back((entry, self.paging.store(&self.tail)));
         self.tail.clear();
-        let swapped = self.paging.swap.clone().and_then(|swap| swap.write(&bytes));
-        self.pages.push_back((entry, swapped.unwrap_or_else(|| Arc::new(bytes))));
     }
 
     /// Drops the first entry, if there is one, without reading it.
@@ -136,9 +176,13 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
     /// Returns the entries in order, and frees each page once it is read.
     pub fn into_entries(self) -> impl Iterator<Item = T> {
         let skipped = self.skipped();
-        let decode = |(_, page): (T, Arc<dyn Page>)| postcard::from_bytes(&page.read()?).ok();
-        let pages = self.pages.into_iter().map(decode).chain([Some(self.tail)]);
-        pages.map_while(|page: Option<Vec<T>>| page).flatten().skip(skipped)
+        let pages = self.pages.into_iter().map(|(_, page)| page.read()).chain([Some(self.tail)]);
+        pages.map_while(|page| page).flatten().skip(skipped)
+    }
+
+    /// Frees the decoded pages of a queue that is rarely read.
+    pub fn clear_cache(&self) {
+        self.cached.take();
     }
 
     /// Like [`slice::partition_point`]. All entries ever pushed, including dropped entries, must be
@@ -158,7 +202,7 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
         let mut cached = self.cached.borrow_mut();
         let entries = match cached.iter().position(|(cached, _)| *cached == number) {
             Some(at) => cached.remove(at)?.1,
-            None => postcard::from_bytes(&page.read()?).ok()?,
+            None => page.read()?,
         };
         let found = read(&entries);
         cached.truncate(CACHED_MAX - 1);

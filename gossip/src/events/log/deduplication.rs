@@ -4,14 +4,17 @@ use serde::{Deserialize, Serialize};
 
 use super::Log;
 use crate::causality::vector::DotRange;
+use crate::events::key_download::Received;
+use crate::events::keys::{FirstCopy, NOT_IN_LOG};
 use crate::records::dropped::DroppedKeys;
 use crate::records::event::EventKey;
 use crate::records::evicted::{
     EvictedPage, FetchedKeys, Label, PAGE_KEYS_MAX, REQUEST_STREAMS_MAX,
 };
 use crate::records::header::BatchHeader;
-use crate::records::keys::{FirstCopy, KeyDigest, KeyKind, NOT_IN_LOG};
+use crate::records::keys::{KeyDigest, KeyKind};
 use crate::types::id::{Dot, Stream};
+use crate::types::paged::Swapped;
 
 /// Consecutive events of one batch that have the same label.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -67,9 +70,11 @@ impl Log {
     }
 
     /// Indexes keys from a peer. Returns pairs of a retained event and an evicted one with its key.
-    pub(crate) fn index_fetched(&mut self, fetched: &FetchedKeys) -> Vec<(Dot, Dot)> {
-        let FetchedKeys { kind, position, stream, .. } = *fetched;
-        let copies = fetched.keys.iter().filter_map(|&(seq, key)| {
+    pub(crate) fn index_fetched(&mut self, fetched: &Swapped<FetchedKeys>) -> Vec<(Dot, Dot)> {
+        let Some(FetchedKeys { kind, position, stream, keys }) = fetched.read() else {
+            return Vec::new();
+        };
+        let copies = keys.into_iter().filter_map(|(seq, key)| {
             let dot = Dot { stream, seq };
             let first = self.keys.insert((kind, key), dot, (position, NOT_IN_LOG))?;
             Some((self.dot_of(first)?, dot))
@@ -81,22 +86,24 @@ impl Log {
     pub(crate) fn record_gap(
         &mut self,
         DotRange { stream, first, last }: DotRange,
-        page: Option<EvictedPage>,
-    ) -> Vec<FetchedKeys> {
+        received: Option<Received>,
+    ) -> Vec<Swapped<FetchedKeys>> {
         let position = self.next_position();
         let ours = self.evicted.entry(stream).or_default();
-        ours.keys_missing |= page.as_ref().is_none_or(|page| page.through < last);
-        let Some(EvictedPage { keys, mut summary, .. }) = page else { return Vec::new() };
+        ours.keys_missing |= received.as_ref().is_none_or(|received| received.through < last);
+        let Some(Received { pages, mut summary, .. }) = received else { return Vec::new() };
         summary.keys_missing |= ours.keys_missing;
         *ours = summary;
         let mut rows = Vec::new();
         for kind in [KeyKind::Event, KeyKind::Forwarded] {
-            let inside = keys
-                .iter()
-                .filter(|(seq, key_kind, _)| *key_kind == kind && (first..=last).contains(seq));
-            let inside: Vec<_> = inside.map(|(seq, _, key)| (*seq, *key)).collect();
-            let row = |keys: &[_]| FetchedKeys { kind, position, stream, keys: keys.to_vec() };
-            rows.extend(inside.chunks(PAGE_KEYS_MAX).map(row));
+            let mut inside = (pages.iter().filter_map(Swapped::read).flatten())
+                .filter(|(seq, key_kind, _)| *key_kind == kind && (first..=last).contains(seq))
+                .map(|(seq, _, key)| (seq, key))
+                .peekable();
+            while inside.peek().is_some() {
+                let keys = inside.by_ref().take(PAGE_KEYS_MAX).collect();
+                rows.push(self.paging().store(&FetchedKeys { kind, position, stream, keys }));
+            }
         }
         rows
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Dropped, DroppedKeys, Evicted, FetchedKeys, Notice,
-    Paged, Paging, Peer, Recovered, SignedBatch, StoredBundle, Stream, Write,
+    Paged, Paging, Peer, Recovered, SignedBatch, StoredBundle, Stream, Swapped, Write,
 };
 use cairn_merkle::Digest;
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub(crate) struct Disk {
     pub(crate) dropped: BTreeMap<Stream, Dropped>,
     pub(crate) dropped_keys: Vec<(u64, DroppedKeys)>,
     evicted: BTreeMap<Stream, Evicted>,
-    fetched_keys: Vec<FetchedKeys>,
+    fetched_keys: Vec<Swapped<FetchedKeys>>,
     lamport: u64,
     log_ages: Vec<(u64, Duration)>,
     replicated: Option<u64>,

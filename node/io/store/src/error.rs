@@ -74,6 +74,9 @@ pub enum StoreError {
     /// A stored record is corrupt, and is not used.
     #[error("record {key} of table {table} is corrupt: {reason}")]
     Damaged { table: &'static str, key: String, reason: String },
+    /// Keys that were to be stored cannot be read back from the swap file. Nothing was written.
+    #[error("cannot read downloaded event keys back from the disk")]
+    Unswapped,
     /// A file's content does not match its digest. The file was removed.
     #[error("file {expected} is corrupt: its content has digest {actual}")]
     BlobDamaged {
@@ -123,7 +126,7 @@ impl StoreError {
             StoreError::Starts { .. } => {
                 Some("move the directory away: the node generates a new key".to_owned())
             }
-            StoreError::Stopped { .. } | StoreError::Retired { .. } => {
+            StoreError::Stopped { .. } | StoreError::Retired { .. } | StoreError::Unswapped => {
                 Some("restart the agent: it recovers from what is on disk".to_owned())
             }
             StoreError::Full { .. } => Some(

@@ -56,7 +56,7 @@ impl Persist {
             cairn_gossip::Write::Batch { batch, .. } => batch_bytes(batch),
             cairn_gossip::Write::Envelope { bytes, .. }
             | cairn_gossip::Write::Blob { bytes, .. } => bytes.len(),
-            cairn_gossip::Write::FetchedKeys(row) => size_of_val(row.keys.as_slice()),
+            cairn_gossip::Write::FetchedKeys(row) => row.length_bytes(),
             _ => 256,
         });
         replica.sum::<usize>() + self.core.len() * 256

@@ -42,6 +42,34 @@ async fn cursor_moves_to_and_from_a_release_without_its_extension() -> Result<()
     move_cursors(BEFORE_0_6).await
 }
 
+/// There are more keys than the index keeps in memory.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release"]
+async fn event_keys_outlast_an_upgrade_and_a_downgrade() -> Result<()> {
+    let _slot = slot::take();
+    let old = PREVIOUS.binary().await?;
+    let mut fleet = Fleet::builder(&old).start(1).await?;
+    let publish = async |fleet: &Fleet, topic: &str, keys: &[u64]| {
+        let event = |n| json!({"topic": topic, "payload": format!("{n}"), "key": {"scope": "drop", "n": n}});
+        let batch = json!({"events": Vec::from_iter(keys.iter().map(event))});
+        fleet.agents[0].post("/v1/events/batch", batch).await
+    };
+    for keys in Vec::from_iter(0..26_000).chunks(250) {
+        publish(&fleet, "past", keys).await?;
+    }
+    let mut game = Subscriber::new(&fleet.agents[0], "game").await?;
+    for (new_key, binary) in [(30_000, BINARY.into()), (30_001, old)] {
+        fleet.stop(0).await?;
+        fleet.agents[0].set_binary(binary);
+        fleet.start(0).await?;
+        publish(&fleet, "t", &[0, 12_345, 25_999, 30_000]).await?;
+        publish(&fleet, "t", &[new_key]).await?;
+        game.read_through(&fleet.agents[0], &new_key.to_string()).await?;
+    }
+    assert_eq!(game.payloads(), ["30000", "30001"]);
+    Ok(())
+}
+
 async fn move_cursors(release: OldRelease) -> Result<()> {
     let mut fleet = Fleet::builder(release.binary().await?).build().await?;
     let old = fleet.prepare(Node::new(Role::AllKeys, &[CHANNEL])).await?;

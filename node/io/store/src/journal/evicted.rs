@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_gossip::{Displaced, Evicted, FetchedKeys, Stream};
+use cairn_gossip::{Displaced, Evicted, FetchedKeys, Paging, Stream, Swapped};
 use redb::{Key, ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 use serde::de::DeserializeOwned;
 
@@ -28,8 +28,11 @@ impl Journal {
         Ok(self.values("evicted", SUMMARIES)?.into_iter().collect())
     }
 
-    pub(crate) fn fetched_keys(&self) -> Result<Vec<FetchedKeys>, StoreError> {
-        self.values("fetched_keys", FETCHED)
+    pub(crate) fn fetched_keys(
+        &self,
+        paging: &Paging,
+    ) -> Result<Vec<Swapped<FetchedKeys>>, StoreError> {
+        self.map_values("fetched_keys", FETCHED, |row| paging.store(&row))
     }
 
     /// Returns the values of a table, skipping corrupt rows.
@@ -38,16 +41,24 @@ impl Journal {
         name: &'static str,
         table: TableDefinition<'_, K, &'static [u8]>,
     ) -> Result<Vec<T>, StoreError> {
+        self.map_values(name, table, |value| value)
+    }
+
+    fn map_values<K: Key + 'static, T: DeserializeOwned, U>(
+        &self,
+        name: &'static str,
+        table: TableDefinition<'_, K, &'static [u8]>,
+        map: impl Fn(T) -> U,
+    ) -> Result<Vec<U>, StoreError> {
         let tx = self.db.begin_read().map_err(StoreError::database("begin a read"))?;
         let table = tx.open_table(table).map_err(StoreError::database("open a table"))?;
         let mut values = Vec::new();
         for row in table.iter().map_err(StoreError::database("read a table"))? {
             let (key, value) = row.map_err(StoreError::database("read a table"))?;
-            values.extend(skip_corrupt(decode_row::<T>(
-                name,
-                &format!("{:?}", key.value()),
-                value.value(),
-            ))?);
+            values.extend(
+                skip_corrupt(decode_row::<T>(name, &format!("{:?}", key.value()), value.value()))?
+                    .map(&map),
+            );
         }
         Ok(values)
     }
@@ -68,7 +79,11 @@ impl WriteTx<'_> {
         Ok(())
     }
 
-    pub(crate) fn put_fetched_keys(&mut self, row: &FetchedKeys) -> Result<(), StoreError> {
+    pub(crate) fn put_fetched_keys(
+        &mut self,
+        row: &Swapped<FetchedKeys>,
+    ) -> Result<(), StoreError> {
+        let row = &row.read().ok_or(StoreError::Unswapped)?;
         let value = encode_row("fetched_keys", &row.stream.to_string(), row)?;
         let ((epoch, tag), first) =
             (row.stream.slot(), row.keys.first().map_or(0, |(seq, _)| *seq));

@@ -31,8 +31,9 @@ use crate::error::StoreError;
 use crate::journal::meta::Meta;
 use crate::record::{self, DecodeError};
 
-/// Size of redb's page cache. A small cache suffices, because reads are at the tail of the log.
-const CACHE_BYTES: usize = 4 << 20;
+/// Size of redb's page cache. It never shrinks, and the kernel caches the file too, so it holds little more than
+/// the upper levels of the trees.
+const CACHE_BYTES: usize = 256 << 10;
 /// Interval between log messages while a start reads a large log.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(5);
 
@@ -165,7 +166,8 @@ impl Journal {
             }
         }
         (into.dropped, into.dropped_keys) = self.prefixes_and_keys(log.paging().clone())?;
-        (into.log, into.evicted, into.fetched_keys) = (log, self.evicted()?, self.fetched_keys()?);
+        into.fetched_keys = self.fetched_keys(log.paging())?;
+        (into.log, into.evicted) = (log, self.evicted()?);
         Ok(())
     }
 

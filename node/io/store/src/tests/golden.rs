@@ -111,6 +111,7 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
         stream,
         keys: vec![(4, [7; 16])],
     });
+    let keys = keys.map(|row| cairn_gossip::Paging::default().store(&row));
     let forwarded = VersionVector::from_iter([(stream, 9)]);
     let owner = cairn_core::Owner { current: Some(300), highest: Some(301) };
     let mut writes =
