@@ -11,7 +11,7 @@ use cairn_merkle::Digest;
 
 use crate::content::chunk;
 use crate::emit::Built;
-use crate::image::{self, ImageError};
+use crate::image::{self, Image, ImageError};
 use crate::ir::{On, Program, Slot, TableDef, TimerDef, Type};
 use crate::lang::Outline;
 use crate::manifest::{FragmentKind, Manifest};
@@ -79,7 +79,18 @@ impl Contents {
         manifest: &Manifest,
         blobs: &BTreeMap<Digest, Vec<u8>>,
     ) -> Result<Contents, ImageError> {
-        let image = image::build(manifest, &|digest| blobs.get(digest).cloned())?;
+        Contents::of_bundle_after(manifest, blobs, None)
+    }
+
+    /// Like [`Contents::of_bundle`], but does not validate the modules that are in the image of an earlier result.
+    #[doc(hidden)]
+    pub fn of_bundle_after(
+        manifest: &Manifest,
+        blobs: &BTreeMap<Digest, Vec<u8>>,
+        before: Option<&Image<Vec<u8>>>,
+    ) -> Result<Contents, ImageError> {
+        let image = image::build_after(manifest, &|digest| blobs.get(digest).cloned(), before)?;
+        let known = |digest| before?.fragments().find(|code| code.digest == digest)?.meta().ok();
         let mut fragments = Vec::new();
         let (mut schema, mut params) = (None, Params::default());
         let (mut tables, mut timers) = (Vec::new(), Vec::new());
@@ -90,10 +101,9 @@ impl Contents {
             let segment = |source: MetaError| ImageError::Segment { name, source };
             match entry.kind {
                 FragmentKind::Code => fragments.push(Code {
-                    meta: whitelist::prove(bytes).map_err(|source| ImageError::Refused {
-                        name: entry.name.clone(),
-                        source,
-                    })?,
+                    meta: known(entry.digest).map_or_else(|| whitelist::prove(bytes), Ok).map_err(
+                        |source| ImageError::Refused { name: entry.name.clone(), source },
+                    )?,
                     digest: entry.digest,
                     wasm: bytes.to_vec(),
                 }),

@@ -1,5 +1,7 @@
 //! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
+use std::io::IsTerminal as _;
+
 use cairn_authoring::plan::checkout::Checkout;
 use cairn_authoring::plan::reverts::{self, New};
 use cairn_authoring::plan::{self, served};
@@ -154,7 +156,7 @@ struct ActionArgs {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let snapshot = args.snapshot.as_ref();
     match &args.action {
-        None => release(args, format).await,
+        None => release(args, format, Audience::Person).await,
         Some(Action::Status(args)) => rollout_status::run(args, format).await,
         Some(Action::Promote(PromoteArgs { all, step, running })) => {
             let mut operation =
@@ -194,7 +196,16 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
 }
 
-async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
+/// Who gets a release's warnings about reverted changes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Audience {
+    /// Can still interrupt the command, and so gets them before the release is recorded.
+    Person,
+    /// Nothing acts on them, so they must not delay the release.
+    Script,
+}
+
+async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit, Failure> {
     let (Some(requested), Some(reason)) = (&args.version, &args.reason) else {
         return Err(Failure::usage("specify a version and --reason"));
     };
@@ -240,14 +251,18 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     // The comparison delays the release only if it can refuse it.
     let summary = if is_guarded || args.plan { check().await? } else { None };
-    if breaking::baseline(&checked, &target, strategy.is_some()).is_some() {
-        if let Some(notice) = served::rollout_notice(&checked) {
-            output::note(&format!("warning: {}", sanitize(&notice)));
-        }
-        let new = (New::Published(&target), revision.as_deref().map(Checkout::Revision));
-        let timeout = args.node.timeout.min(REVERTS_TIMEOUT);
-        reverts::find(&downloads, &checked, new, timeout).await.print();
+    let has_baseline = breaking::baseline(&checked, &target, strategy.is_some()).is_some();
+    if let Some(notice) = served::rollout_notice(&checked).filter(|_| has_baseline) {
+        output::note(&format!("warning: {}", sanitize(&notice)));
     }
+    let warn_of_reverts = async |readers: Audience| {
+        if has_baseline && audience == readers {
+            let new = (New::Published(&target), revision.as_deref().map(Checkout::Revision));
+            let timeout = args.node.timeout.min(REVERTS_TIMEOUT);
+            reverts::find(&downloads, &checked, new, timeout).await.print();
+        }
+    };
+    warn_of_reverts(Audience::Person).await;
     if args.plan {
         warn_without_leader(planned.as_ref(), &status);
         return Ok(Exit::Ok);
@@ -271,6 +286,7 @@ async fn release(args: &Args, format: Format) -> Result<Exit, Failure> {
             output::note(&format!("warning: cannot compare the versions: {}", failure.message));
             None
         });
+        warn_of_reverts(Audience::Script).await;
         for warning in channel::earlier_rollbacks(&client, &goal.channel, &target).await {
             output::note(&format!("warning: {warning}"));
         }
@@ -324,10 +340,18 @@ pub async fn run_alone(args: &Args, format: Format) -> Result<Exit, Failure> {
     if args.plan || !matches!(args.action, None | Some(Action::Status(_))) {
         return run(args, format).await;
     }
+    let work = async {
+        match args.action {
+            None if !std::io::stderr().is_terminal() => {
+                release(args, format, Audience::Script).await
+            }
+            _ => run(args, format).await,
+        }
+    };
     tokio::select! {
         biased;
         () = cairn_cli::signal::interrupted() => {}
-        result = run(args, format) => return result,
+        result = Box::pin(work) => return result,
     }
     output::note(
         "\ninterrupted; a rollout that has started continues\n  hint: `cairn rollout status --watch` follows it, and `cairn rollout abort --reason TEXT` rolls it back",

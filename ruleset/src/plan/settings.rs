@@ -110,8 +110,17 @@ pub fn differences(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Difference
         image.content().table(name).map(|one| Digest::of(one.bytes()))
     };
     let has_changed = |name: &str| rows(&old.0, name) != rows(&new.0, name);
-    let [old, new] = [&old, &new]
-        .map(|(image, contents)| Settings::read(contents, image, at_ms, &has_changed, None));
+    // A fingerprint names the parameters that the code reads by their slots.
+    let [old_slots, new_slots] = [&old, &new].map(|(image, _)| image.params().map(|one| one.name));
+    let has_same_slots = old_slots.eq(new_slots);
+    let is_edited = |code: &Code| {
+        let has =
+            |version: &Contents| version.fragments.iter().any(|one| one.digest == code.digest);
+        !(has_same_slots && has(old.1) && has(new.1))
+    };
+    let [old, new] = [&old, &new].map(|(image, contents)| {
+        Settings::read(contents, image, at_ms, (&has_changed, None), &is_edited)
+    });
     let keys: BTreeSet<&Key> = old.0.keys().chain(new.0.keys()).collect();
     let changed = keys.into_iter().filter(|key| match (old.get(key), new.get(key)) {
         (Some(only), None) | (None, Some(only)) => only.get(ASPECT).is_empty(),
@@ -143,7 +152,11 @@ impl Settings {
         let Ok(image) = Image::open(&contents.image[..]) else { return Settings::default() };
         let has_rows = |name: &str| wanted.iter().any(|one| one.key.name == name);
         let rows = wanted.iter().map(|one| &*one.key.part).collect();
-        let mut all = Settings::read(contents, &image, at_ms, &has_rows, Some(&rows)).0;
+        let has_code = |code: &Code| {
+            wanted.iter().any(|one| one.key.kind == "rules" && one.key.name == code.meta.name)
+        };
+        let mut all =
+            Settings::read(contents, &image, at_ms, (&has_rows, Some(&rows)), &has_code).0;
         Settings(wanted.iter().filter_map(|one| all.remove_entry(&one.key)).collect())
     }
 
@@ -153,13 +166,14 @@ impl Settings {
         self.0.get(key)
     }
 
-    /// `has_rows` selects the data tables to read, and `rows` their rows by key.
+    /// `has_rows` selects the data tables to read, and `rows` their rows by key. `has_code` selects the fragments to
+    /// fingerprint, which is slow.
     fn read(
         contents: &Contents,
         image: &Image<&[u8]>,
         at_ms: i64,
-        has_rows: &dyn Fn(&str) -> bool,
-        rows: Option<&BTreeSet<&str>>,
+        (has_rows, rows): (&dyn Fn(&str) -> bool, Option<&BTreeSet<&str>>),
+        has_code: &dyn Fn(&Code) -> bool,
     ) -> Settings {
         let mut all = Settings::default();
         all.add_params(contents, image, at_ms);
@@ -169,7 +183,14 @@ impl Settings {
             all.add("timer", &timer.name, "", of_timer(timer));
         }
         for code in &contents.fragments {
-            all.add("rules", &code.meta.name, "", one("code", fingerprint(code, image).short()));
+            if has_code(code) {
+                all.add(
+                    "rules",
+                    &code.meta.name,
+                    "",
+                    one("code", fingerprint(code, image).short()),
+                );
+            }
             for rule in &code.meta.rules {
                 all.add("rule", &rule.name, "", one("on", contents.on_name(code.meta.on)));
             }

@@ -1,6 +1,6 @@
 //! Downloads versions to compare them before a release, and requests previews from the fleet.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use cairn_gossip::BundleRef;
 use cairn_merkle::Digest;
 use cairn_ruleset::breaking;
 use cairn_ruleset::contents::Contents;
+use cairn_ruleset::image::{Image, ImageError};
 use cairn_ruleset::upload::{self, Upload};
 use cairn_types::failure::Failure;
 use cairn_types::preview::{Preview, Request};
@@ -33,7 +34,20 @@ pub async fn download(
     version: &BundleRef,
     rules_only: bool,
 ) -> Result<Contents, Failure> {
-    Downloads { client, rules_only, kept: Mutex::default() }.get(version).await
+    let downloads = Downloads { rules_only, ..Downloads::new(client, []) };
+    let upload = downloads.fetch(version, None).await?;
+    decode(version, move || Contents::of_bundle(&upload.manifest, &upload.blobs)).await
+}
+
+/// Runs on its own thread, so that two versions are validated in parallel.
+async fn decode(
+    version: &BundleRef,
+    work: impl FnOnce() -> Result<Contents, ImageError> + Send + 'static,
+) -> Result<Contents, Failure> {
+    let contents = tokio::task::spawn_blocking(work).await;
+    contents
+        .map_err(|error| unreadable(version, error))?
+        .map_err(|error| unreadable(version, error))
 }
 
 /// Downloads a series of versions, each without the fragments that it shares with the one before.
@@ -43,6 +57,8 @@ pub struct Downloads<'a> {
     pub rules_only: bool,
     /// The first [`Downloads::KEPT`] versions and the latest one.
     kept: Mutex<Vec<(Digest, Arc<Upload>)>>,
+    /// The image of the first version, whose modules need no second validation.
+    validated: Arc<OnceLock<Image<Vec<u8>>>>,
 }
 
 impl<'a> Downloads<'a> {
@@ -52,17 +68,22 @@ impl<'a> Downloads<'a> {
     /// Omits all content if one of `sized_by` is larger than [`SMALL_ENVELOPE_BYTES`].
     pub fn new<'b>(client: &'a Client, sized_by: impl IntoIterator<Item = &'b BundleRef>) -> Self {
         let rules_only = sized_by.into_iter().any(|one| one.envelope_bytes > SMALL_ENVELOPE_BYTES);
-        Downloads { client, rules_only, kept: Mutex::default() }
+        Downloads { client, rules_only, kept: Mutex::default(), validated: Arc::default() }
     }
 
     pub async fn get(&self, version: &BundleRef) -> Result<Contents, Failure> {
-        let upload = self.bundle(version).await?;
-        // On its own thread, so that two versions are validated in parallel.
-        let contents = tokio::task::spawn_blocking(move || {
-            Contents::of_bundle(&upload.manifest, &upload.blobs)
-        });
-        let contents = contents.await.map_err(|error| unreadable(version, error))?;
-        contents.map_err(|error| unreadable(version, error))
+        let (upload, validated) = (self.bundle(version).await?, Arc::clone(&self.validated));
+        decode(version, move || {
+            let before = validated.get();
+            Contents::of_bundle_after(&upload.manifest, &upload.blobs, before).inspect(|contents| {
+                if before.is_none()
+                    && let Ok(image) = Image::open(contents.image.clone())
+                {
+                    validated.get_or_init(|| image);
+                }
+            })
+        })
+        .await
     }
 
     async fn bundle(&self, version: &BundleRef) -> Result<Arc<Upload>, Failure> {

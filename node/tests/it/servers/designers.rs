@@ -91,10 +91,12 @@ fn plan_and_rollout_name_reverted_releases_and_rolled_back_values() {
         .map(|name| json!([name, "1.0.1", "alice", false]));
     assert_eq!(reverts(&cli, "bob"), stale);
     cli.run("plan bob").prints(&["in 2 releases, back to 1.0.0"]);
-    contains(
-        &release(&cli, "bob", "1.0.2"),
-        &["warning: param spawns: 6 → 3 reverts 1.0.1 by alice: “tuning”"],
-    );
+    let warning = "warning: param spawns: 6 → 3 reverts 1.0.1 by alice: “tuning”";
+    cli.ok("publish bob --version 1.0.2");
+    cli.run("rollout 1.0.2 --plan").prints(&[warning]);
+    let output = cli.env("CAIRN_ACTOR", "bob").run("rollout 1.0.2 --reason tuning").exits(0).text();
+    let (_, after_recording) = output.split_once("the desired version is 1.0.2").expect(&output);
+    contains(after_recording, &[warning, "in 2 releases, back to 1.0.0"]);
     cli.ok("rollback --reason stale");
 
     edit(home, "alice", &[("= 6", "= 60")]);

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_cli::output;
+use cairn_client::channel;
 use cairn_client::compare::Downloads;
 use cairn_gossip::BundleRef;
 use cairn_merkle::Digest;
@@ -123,6 +125,8 @@ pub enum New<'a> {
 
 /// Compares the changes from each served version to `new` with the versions of the channel that the agent
 /// retains. A version that the channel has had is chosen on purpose, so a rollback causes no request.
+///
+/// `current` may be the record from before the release of `new`.
 pub async fn find(
     downloads: &Downloads<'_>,
     current: &Channel,
@@ -166,6 +170,20 @@ pub async fn find(
     found
 }
 
+/// Leaves the caller's thread free to poll for a release.
+async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Failure::internal(error.to_string()))
+}
+
+/// Returns whether the agent must still have a version. Retention may delete any that the latest record lacks.
+async fn is_retained(downloads: &Downloads<'_>, current: &Channel, version: &BundleRef) -> bool {
+    current.versions.contains(version)
+        && (channel::read(downloads.client, &current.channel).await.ok())
+            .is_none_or(|latest| latest.versions.contains(version))
+}
+
 /// Returns the reverts and the reach of the search. Fails if the agent lacks a version that it must retain.
 async fn search(
     downloads: &Downloads<'_>,
@@ -179,15 +197,16 @@ async fn search(
     if versions.len() == 1 && current.quarantined.is_empty() {
         return Ok((Vec::new(), None));
     }
-    let new = match new {
-        New::Local(version) => &version.contents,
-        New::Published(version) => &downloads.get(version).await?,
-    };
+    let new = Arc::new(match new {
+        New::Local(version) => version.contents.clone(),
+        New::Published(version) => downloads.get(version).await?,
+    });
     let (at_ms, mut changes) = (super::instant(None)?, Vec::new());
     for live in served {
-        changes.push(differences(&downloads.get(live).await?, new, at_ms));
+        let (live, new) = (downloads.get(live).await?, Arc::clone(&new));
+        changes.push(off_thread(move || differences(&live, &new, at_ms)).await?);
     }
-    let wanted = changes.concat();
+    let wanted = Arc::new(changes.concat());
     if wanted.is_empty() {
         return Ok((Vec::new(), None));
     }
@@ -200,11 +219,14 @@ async fn search(
         }
         match downloads.get(version).await {
             Ok(contents) => {
-                let settings = Settings::of(&contents, at_ms, &wanted);
+                let wanted = Arc::clone(&wanted);
+                let settings = off_thread(move || Settings::of(&contents, at_ms, &wanted)).await?;
                 Ok(Some(cache.entry(version.digest).or_insert(settings).clone()))
             }
-            // Retention may have deleted any other version.
-            Err(failure) if failure.exit == Exit::Usage && !current.versions.contains(version) => {
+            Err(failure)
+                if failure.exit == Exit::Usage
+                    && !is_retained(downloads, current, version).await =>
+            {
                 Ok(None)
             }
             Err(failure) => Err(failure),
