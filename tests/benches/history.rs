@@ -7,6 +7,7 @@
 mod common;
 
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -20,9 +21,11 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::Value;
 
+const EVENTS_FEW: u64 = 100_000;
 const EVENTS: u64 = 1_000_000;
 /// More than a log of the default size holds.
 const EVENTS_FULL: u64 = 4_200_000;
+const MIB: f64 = 1_048_576.0;
 const BATCH: u64 = 125;
 const CONTROLLER: usize = 0;
 /// Longer than the ten seconds in which every node keeps an event.
@@ -30,12 +33,14 @@ const AGE: Duration = Duration::from_secs(11);
 const SMALL_LOG: [&str; 3] = ["--ephemeral", "CAIRN_EVENT_LOG=1MiB", "CAIRN_KEEP_EVENTS=1m"];
 
 /// The label and the budget of each result of [`measure`].
-const ROWS: [(&str, &str, &str); 5] = [
+const ROWS: [(&str, &str, &str); 7] = [
     ("restart of a controller", "s", " | 3.9 s"),
     ("restart of a controller, peak memory", "MiB", ""),
     ("new sidecar with a log of 1 MiB, download", "MB", " | 40 MB"),
     ("new sidecar with a log of 1 MiB, CPU", "s", " | 2.2 s"),
     ("new sidecar with a log of 1 MiB, first event", "s", ""),
+    ("new sidecar with a log of 1 MiB, anonymous memory", "MB", " | 24 MB"),
+    ("new sidecar with a log of 1 MiB, disk", "MB", ""),
 ];
 
 #[tokio::main(flavor = "current_thread")]
@@ -47,7 +52,9 @@ async fn main() -> Result<()> {
     let empty_ms = first_evaluation_ms(&mut fleet, &ours).await?;
     let empty_kill_ms = missed_kill_ms(&mut fleet, &ours).await?;
     restart(&mut fleet, rival.as_ref().unwrap_or(&ours)).await?;
-    publish(&mut fleet, rival.as_ref().unwrap_or(&ours), 0..EVENTS).await?;
+    publish(&mut fleet, rival.as_ref().unwrap_or(&ours), 0..EVENTS_FEW).await?;
+    let [.., few_megabytes, _] = measure(&mut fleet, &ours).await?;
+    publish(&mut fleet, rival.as_ref().unwrap_or(&ours), EVENTS_FEW..EVENTS).await?;
     let mut baseline = None;
     if let Some(rival) = &rival {
         baseline = Some((common::name_of(rival), measure(&mut fleet, rival).await?));
@@ -60,6 +67,11 @@ async fn main() -> Result<()> {
         }
         println!("{budget}");
     }
+    let [.., megabytes, _] = results;
+    println!(
+        "figure: a million events: new sidecar's anonymous memory against 100,000 events | {:.2}× of {few_megabytes:.1} MB | 1.5×",
+        megabytes / few_megabytes
+    );
 
     let full_ms = first_evaluation_ms(&mut fleet, &ours).await?;
     println!(
@@ -73,12 +85,19 @@ async fn main() -> Result<()> {
     );
 
     publish(&mut fleet, &ours, EVENTS..EVENTS_FULL).await?;
-    let running = peak_mebibytes(&fleet)?;
-    let (seconds, restarted) = restart(&mut fleet, &ours).await?;
+    let running = memory_bytes(&fleet, CONTROLLER, "RssAnon:")? / MIB;
     println!(
-        "figure: a full log and all keys: restart of a controller | {seconds:.1} s, {restarted:.0} MiB; \
-         {running:.0} MiB while running | 512 MiB"
+        "figure: a full log and all keys: a controller's anonymous memory | {running:.0} MiB | 128 MiB"
     );
+    let (seconds, peak) = restart(&mut fleet, &ours).await?;
+    print!(
+        "figure: a full log and all keys: restart of a controller | {seconds:.1} s, peak {peak:.0} MiB"
+    );
+    if let Some(rival) = &rival {
+        let (name, (theirs, peak)) = (common::name_of(rival), restart(&mut fleet, rival).await?);
+        print!(" | {name} = {theirs:.1} s ({:.2}×), peak {peak:.0} MiB", theirs / seconds);
+    }
+    println!();
     Ok(())
 }
 
@@ -190,7 +209,7 @@ async fn publish(fleet: &mut Fleet, binary: &Path, numbers: Range<u64>) -> Resul
 }
 
 /// Returns the results in the order of [`ROWS`].
-async fn measure(fleet: &mut Fleet, binary: &Path) -> Result<[f64; 5]> {
+async fn measure(fleet: &mut Fleet, binary: &Path) -> Result<[f64; 7]> {
     let (restart_seconds, memory) = restart(fleet, binary).await?;
     // The controller waits for its former peers before it supplies a join point.
     eventually(async || fleet.get(CONTROLLER, "/v1/events?consumer=probe").await).await?;
@@ -210,26 +229,36 @@ async fn measure(fleet: &mut Fleet, binary: &Path) -> Result<[f64; 5]> {
     let first_seconds = started.elapsed().as_secs_f64();
     let cpu = cpu_nanos(fleet.agents[sidecar].process().context("the sidecar has ended")?)? / 1e9;
     let megabytes = (sent_bytes(fleet).await? - sent_before) / 1e6;
+    let anonymous = memory_bytes(fleet, sidecar, "RssAnon:")? / 1e6;
+    let disk = open_file_bytes(&fleet.agents[sidecar])? / 1e6;
     fleet.agents[sidecar].kill().await?;
-    Ok([restart_seconds, memory, megabytes, cpu, first_seconds])
+    Ok([restart_seconds, memory, megabytes, cpu, first_seconds, anonymous, disk])
 }
 
-/// Returns the seconds and the memory that the controller needs to start again.
+/// Returns the seconds that the controller needs to start again, and its peak memory in MiB, with its binary.
 async fn restart(fleet: &mut Fleet, binary: &Path) -> Result<(f64, f64)> {
     let controller = &mut fleet.agents[CONTROLLER];
     controller.stop().await?;
     controller.set_binary(binary.to_owned());
     let started = Instant::now();
     controller.start().await?;
-    Ok((started.elapsed().as_secs_f64(), peak_mebibytes(fleet)?))
+    Ok((started.elapsed().as_secs_f64(), memory_bytes(fleet, CONTROLLER, "VmHWM:")? / MIB))
 }
 
-/// Returns the controller's highest resident memory, including its binary.
-fn peak_mebibytes(fleet: &Fleet) -> Result<f64> {
-    let process = fleet.agents[CONTROLLER].process().context("the controller has ended")?;
+/// Returns a field of an agent's process status.
+fn memory_bytes(fleet: &Fleet, agent: usize, field: &str) -> Result<f64> {
+    let process = fleet.agents[agent].process().context("the agent has ended")?;
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).context("no VmHWM")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+    let line = status.lines().find_map(|line| line.strip_prefix(field)).context("no such field")?;
+    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? * 1024.0)
+}
+
+/// Returns the disk space of an agent's open files. They include its swap file, which has no name.
+fn open_file_bytes(agent: &Agent) -> Result<f64> {
+    let process = agent.process().context("the agent has ended")?;
+    let files = std::fs::read_dir(format!("/proc/{process}/fd"))?;
+    let blocks = files.filter_map(|file| Some(std::fs::metadata(file.ok()?.path()).ok()?.blocks()));
+    Ok(blocks.sum::<u64>() as f64 * 512.0)
 }
 
 async fn sent_bytes(fleet: &Fleet) -> Result<f64> {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cairn_agent::agent::Defects;
-use cairn_cli::executor::runtime;
+use cairn_cli::executor::{for_agent, runtime};
 use cairn_cli::output::{self, Format};
 use cairn_runtime::stage::{COMPILE_COMMAND, compile_main};
 use cairn_types::exit::Exit;
@@ -68,7 +68,8 @@ fn run(cmd: Cmd, settings: &Settings, format: Format, defects: Defects) -> Resul
             Err(needs_linux("agent").hint("for local work, run `cairn dev RULES`"))
         }
         Cmd::Agent(args) => {
-            runtime()?.block_on(agent::run(args, settings, command, format, defects))
+            cairn_platform::share_allocator_arena();
+            for_agent()?.block_on(agent::run(args, settings, command, format, defects))
         }
         Cmd::Setup(args) => setup::run(&args, format),
         Cmd::Join(args) => runtime()?.block_on(setup::join::run(&args, format)),

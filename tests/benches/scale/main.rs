@@ -27,8 +27,9 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 /// The size at which `pause` and `restart` run unless `--phases` names them.
 const RECOVERY_SIZE: usize = 200;
 
-/// The rows for `docs/benchmarks.md`, with their budgets.
-const DOC_ROWS: [(&str, &str); 17] = [
+/// The rows for `docs/benchmarks.md`, with their budgets. Elapsed times have none: in a large fleet they are mostly
+/// the sum of all nodes' CPU time.
+const DOC_ROWS: [(&str, &str); 18] = [
     ("join, time", ""),
     ("join, CPU per node", ""),
     ("first release, command", ""),
@@ -36,8 +37,9 @@ const DOC_ROWS: [(&str, &str); 17] = [
     ("release, traffic per node", ""),
     ("rollback, live everywhere", ""),
     ("rollback, command", ""),
-    ("staged rollout, command", "25 s"),
-    ("staged rollout, traffic per node", ""),
+    ("staged rollout, command", ""),
+    ("staged rollout, CPU per node", "100 ms"),
+    ("staged rollout, traffic per node", "256 KB"),
     ("events, time", ""),
     ("rest, CPU per node", ""),
     ("rest, traffic per node", "2 KB/s"),

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use cairn_harness::http::Connection;
 use cairn_harness::{Cli, eventually_within};
+use cairn_tests::cpu::cpu_nanos;
 use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, memory_directory};
 use cairn_tests::reader::read_versions;
 use cairn_tests::rules::Rules;
@@ -35,6 +36,8 @@ pub(crate) struct Releases {
     /// Activations: node, version and time.
     activations: mpsc::UnboundedReceiver<(usize, String, Instant)>,
     nodes: usize,
+    /// The CPU time that the last command had used when the first node served its version.
+    pub(crate) lead_cpu: Duration,
 }
 
 /// Starts `count` nodes and an etcd, and releases the example.
@@ -60,7 +63,13 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
         tokio::spawn(reader);
     }
     let rules = Rules::idle(machine.directory().join("rules"))?.without_content()?;
-    let mut releases = Releases { operator: fleet.cli(0)?, rules, activations, nodes: count };
+    let mut releases = Releases {
+        operator: fleet.cli(0)?,
+        rules,
+        activations,
+        nodes: count,
+        lead_cpu: Duration::ZERO,
+    };
     releases.release_past().await?;
     let mut connection = Connection::new(fleet.agents[CONTROLLERS].socket());
     let events = vec![serde_json::json!({"topic": "past", "payload": "x".repeat(200)}); 200];
@@ -136,12 +145,16 @@ impl Releases {
         let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "2m"];
         let command = [subcommand, &options].concat();
         let started = Instant::now();
-        let command = self.operator.ok(&command);
+        let command = self.operator.spawn(&command)?;
+        let (process, command) = (command.id(), command.exits(0));
         let everywhere = async {
             let (mut missing, mut last) = (vec![true; self.nodes], started);
             while missing.contains(&true) {
                 let (node, served, at) = self.activations.recv().await.context("a reader ended")?;
                 if served == version {
+                    if last == started {
+                        self.lead_cpu = Duration::from_nanos(cpu_nanos(process)? as u64);
+                    }
                     missing[node] = false;
                     last = at;
                 }

@@ -50,13 +50,15 @@ const WEIGHT_ROUNDS: usize = 30;
 const COOLDOWN: Duration = Duration::from_millis(800);
 
 /// The rows for `docs/benchmarks.md`, with their budgets.
-const BUDGETS: [(&str, &str); 8] = [
+const BUDGETS: [(&str, &str); 10] = [
     ("idle, traffic per node", "2 KB/s"),
     ("idle, private dirty memory", "8 MB"),
     ("event of 500 B, median", "25 ms"),
     ("event of 16 KB, median", "35 ms"),
     ("one changed weight, live everywhere, median", ""),
     ("rollback, live everywhere, median", ""),
+    ("one changed weight, command's CPU until the first node serves", "twice a rollback's"),
+    ("rollback, command's CPU until the first node serves", ""),
     ("one changed weight, published and live, traffic per node", "4 KB"),
     ("rollback, live everywhere, traffic per node", "4 KB"),
 ];
@@ -259,6 +261,7 @@ async fn measure_weights(
 ) -> Result<()> {
     let none: [Vec<Duration>; STEPS.len()] = Default::default();
     let mut times = vec![none; contenders.len()];
+    let mut leads = times.clone();
     let mut spent = vec![[Cost::default(); STEPS.len()]; contenders.len()];
     for round in 1..=WEIGHT_ROUNDS {
         for (number, (step, _)) in STEPS.into_iter().enumerate() {
@@ -271,6 +274,7 @@ async fn measure_weights(
                     Step::RollOut => releases.roll_out(&version).await?,
                     Step::RollBack => releases.roll_back().await?,
                 });
+                leads[index][number].push(releases.lead_cpu);
                 tokio::time::sleep(COOLDOWN).await;
             }
             for (index, after) in costs(contenders, since)?.into_iter().enumerate() {
@@ -282,6 +286,12 @@ async fn measure_weights(
         for (number, (_, label)) in STEPS.iter().enumerate() {
             put_times(fleet.column, label, &mut times[index][number], table);
             fleet.put_cost(label, spent[index][number], WEIGHT_ROUNDS, table);
+        }
+        for (step, name) in [(Step::RollOut, "one changed weight"), (Step::RollBack, "rollback")] {
+            let leads = &mut leads[index][step as usize];
+            leads.sort();
+            let label = format!("{name}, command's CPU until the first node serves");
+            table.put(fleet.column, &label, "ms", leads[leads.len() / 2].as_secs_f64() * 1e3);
         }
         let [mut total, rollout, _] = spent[index];
         total.add(rollout);

@@ -144,6 +144,19 @@ pub fn exit_interrupted() -> ! {
     std::process::exit(130)
 }
 
+/// Makes all threads share one arena of glibc's allocator, unless `MALLOC_ARENA_MAX` says otherwise. Each further
+/// arena keeps its own free memory. Call it before any thread starts.
+pub fn share_allocator_arena() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    if std::env::var_os("MALLOC_ARENA_MAX").is_none() {
+        #[allow(unsafe_code, reason = "no safe wrapper exists")]
+        // SAFETY: It only sets a limit, and takes no pointer.
+        unsafe {
+            libc::mallopt(libc::M_ARENA_MAX, 1);
+        }
+    }
+}
+
 /// Runs the body of `main`. Unix needs no preparation.
 pub fn run_main<T: Send + 'static>(main: fn() -> T) -> T {
     main()
