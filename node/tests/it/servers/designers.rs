@@ -148,10 +148,9 @@ fn check_reviews_during_a_rollout(cli: &Cli) {
     browser.fill("/edit/param/spawns", "default=7").returns(303);
     contains(&browser.get("/edit/param/spawns"), &["1.1.0 (canaries only)"]);
     let said = cli.run("rollout 1.1.1 --reason all").exits(0).text();
-    contains(
-        said.split_once("this ends the staged rollout").unwrap().0,
-        &[shown[0], "lack commit"],
-    );
+    let (before_recording, after) = said.split_once("this ends the staged rollout").unwrap();
+    contains(before_recording, &[shown[0]]);
+    contains(after, &["lack commit"]);
     assert!(said.contains("1.1.0 → 1.1.1") || said.contains("summary takes too long"), "{said}");
 }
 
