@@ -142,8 +142,7 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
             return self.tail.push(entry);
         }
         self.tail.push(entry.clone());
-        self.pages.push_back((entry, self.paging.store(&self.tail)));
-        self.tail.clear();
+        self.pages.push_back((entry, self.paging.store(&std::mem::take(&mut self.tail))));
     }
 
     /// Drops the first entry, if there is one, without reading it.

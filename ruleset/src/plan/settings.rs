@@ -110,8 +110,9 @@ pub fn differences(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Difference
         image.content().table(name).map(|one| Digest::of(one.bytes()))
     };
     let has_changed = |name: &str| rows(&old.0, name) != rows(&new.0, name);
-    // A fingerprint names the parameters that the code reads by their slots.
-    let [old_slots, new_slots] = [&old, &new].map(|(image, _)| image.params().map(|one| one.name));
+    // A fingerprint has the names of the slots that the code reads: parameters, audiences and arms.
+    let [old_slots, new_slots] =
+        [&old, &new].map(|(image, _)| (0..=u16::MAX).map_while(|at| Some(image.slot(at)?.name)));
     let has_same_slots = old_slots.eq(new_slots);
     let is_edited = |code: &Code| {
         let has =

@@ -82,6 +82,21 @@ fn fleet(home: &Path) -> (Server, Cli) {
     (server, cli)
 }
 
+/// Both versions of the rule compile to the same code, which reads the first audience's slot.
+#[test]
+fn a_return_to_another_audience_is_a_revert() {
+    let _slot = slot::take();
+    let rules = format!(
+        "{RULES}audience \"testers\" {{ players = [1] }}\naudience \"vips\" {{ players = [2] }}\n\
+        trigger \"kill\" {{ fields = {{}} }}\nrule \"gift\" {{\non = kill\nwhen = audience.testers\nemit \"gift\" {{}}\n}}\n"
+    );
+    let home = folder(&[("alice/a.rules.hcl", &rules), ("bob/a.rules.hcl", &rules)]);
+    let (home, (_server, cli)) = (home.path(), fleet(home.path()));
+    edit(home, "alice", &[("audience.testers", "audience.vips")]);
+    release(&cli, "alice", "1.0.2");
+    cli.run("plan bob").prints(&["rules a/kill: the change reverts 1.0.2"]);
+}
+
 #[test]
 fn plan_and_rollout_name_reverted_releases_and_rolled_back_values() {
     let _slot = slot::take();

@@ -78,7 +78,11 @@ impl EventLoop {
             Request::IsTimerFallback { reply } => _ = reply.send(control.is_fallback_leader(core)),
             Request::KnownKeys { keys, reply } => {
                 let known = keys.iter().filter(|key| replica.contains_key(key));
-                drop(reply.send(known.map(|key| (key.clone(), replica.first_copy(key))).collect()));
+                let known = known.map(|key| (key.clone(), replica.first_copy(key))).collect();
+                match self.shared.store.index_failure() {
+                    Some(error) => self.fx.fail(error, false),
+                    None => drop(reply.send(known)),
+                }
             }
             Request::Replication { events, reply } => {
                 drop(
