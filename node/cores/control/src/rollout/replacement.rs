@@ -65,7 +65,7 @@ pub(super) fn raised_share(rollout: &Rollout) -> Option<String> {
     let planned = planned_share(rollout).filter(|planned| *planned < rollout.widened)?;
     let [planned, actual] = [planned, rollout.widened].map(Share);
     Some(format!(
-        "replacing canaries has raised the share of new nodes from {planned}% to {actual}%"
+        "since canaries were replaced, {actual}% of joining nodes get the version, not {planned}%"
     ))
 }
 
@@ -135,6 +135,8 @@ mod tests {
         let remark =
             |widened| raised_share(&Rollout { widened, ..rollout(Step::BasisPoints(1_000)) });
         assert_eq!(remark(1_000), None);
-        assert!(remark(2_350).unwrap().ends_with("from 10% to 23.5%"));
+        assert!(
+            remark(2_350).unwrap().ends_with("23.5% of joining nodes get the version, not 10%")
+        );
     }
 }
