@@ -1,4 +1,5 @@
-# The source of the files beside it, which 0.6.0 wrote. Frame 5 asks for "zoë" at 2100-01-01T00:30:00Z.
+# The source of the files beside it: frames 8 and 22 are those of 0.10.0, and the rest of 0.6.0.
+# Frames 5 and 8 ask for "zoë" at 2100-01-01T00:30:00Z.
 ruleset "golden" {
   dialect = 1
   context = "golden@1"

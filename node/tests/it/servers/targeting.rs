@@ -192,9 +192,11 @@ fn socket_values_match_the_golden_files() {
     version["values"]["now_ms"] = values["now_ms"].clone();
     assert_eq!(version["values"], values);
 
-    stream.write_all(&golden("frame-5.bin")).unwrap();
-    let expected = golden("frame-21.bin");
-    let mut actual = vec![0; expected.len()];
-    stream.read_exact(&mut actual).unwrap();
-    assert_eq!(actual.escape_ascii().to_string(), expected.escape_ascii().to_string());
+    for (request, response) in [("frame-5.bin", "frame-21.bin"), ("frame-8.bin", "frame-22.bin")] {
+        stream.write_all(&golden(request)).unwrap();
+        let expected = golden(response);
+        let mut actual = vec![0; expected.len()];
+        stream.read_exact(&mut actual).unwrap();
+        assert_eq!(actual.escape_ascii().to_string(), expected.escape_ascii().to_string());
+    }
 }
