@@ -120,7 +120,7 @@ pub fn differences(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Difference
         !(has_same_slots && has(old.1) && has(new.1))
     };
     let [old, new] = [&old, &new].map(|(image, contents)| {
-        Settings::read(contents, image, at_ms, (&has_changed, None), &is_edited)
+        Settings::read(contents, image, at_ms, &has_changed, None, &is_edited)
     });
     let keys: BTreeSet<&Key> = old.0.keys().chain(new.0.keys()).collect();
     let changed = keys.into_iter().filter(|key| match (old.get(key), new.get(key)) {
@@ -156,8 +156,7 @@ impl Settings {
         let has_code = |code: &Code| {
             wanted.iter().any(|one| one.key.kind == "rules" && one.key.name == code.meta.name)
         };
-        let mut all =
-            Settings::read(contents, &image, at_ms, (&has_rows, Some(&rows)), &has_code).0;
+        let mut all = Settings::read(contents, &image, at_ms, &has_rows, Some(&rows), &has_code).0;
         Settings(wanted.iter().filter_map(|one| all.remove_entry(&one.key)).collect())
     }
 
@@ -173,7 +172,8 @@ impl Settings {
         contents: &Contents,
         image: &Image<&[u8]>,
         at_ms: i64,
-        (has_rows, rows): (&dyn Fn(&str) -> bool, Option<&BTreeSet<&str>>),
+        has_rows: &dyn Fn(&str) -> bool,
+        rows: Option<&BTreeSet<&str>>,
         has_code: &dyn Fn(&Code) -> bool,
     ) -> Settings {
         let mut all = Settings::default();

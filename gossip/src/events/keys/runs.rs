@@ -18,6 +18,7 @@ use crate::types::paged::{Paging, Swapped};
 const KEYS_PER_BLOCK: usize = 32;
 
 type Block = [u64; 8];
+type Page<V> = Swapped<Vec<(KeyDigest, V)>>;
 
 /// A value that is removed by its age.
 pub(super) trait Aged: Copy + Serialize + DeserializeOwned {
@@ -34,7 +35,7 @@ struct Run<V> {
     /// It keeps the bits of removed keys.
     filter: Vec<Block>,
     /// Each page with a lower bound of its keys.
-    pages: Vec<(KeyDigest, Swapped<Vec<(KeyDigest, V)>>)>,
+    pages: Vec<(KeyDigest, Page<V>)>,
     /// Lower bounds of the positions and of the epochs.
     oldest: (u64, u32),
 }
