@@ -23,6 +23,9 @@ pub struct Comparison<'a> {
     new: Image<&'a [u8]>,
     entries: Vec<Entry>,
     local_notes: BTreeMap<(String, String), String>,
+    pub(super) versions: [&'a Contents; 2],
+    pub(super) at_ms: i64,
+    pub(super) budget: Budget,
 }
 
 /// A changed table or file.
@@ -95,7 +98,8 @@ impl<'a> Comparison<'a> {
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
         let plan = super::assemble(before, after, at_ms, params, findings, lookups, budget);
-        Ok(Comparison { plan, old: images.0, new: images.1, entries, local_notes })
+        let (versions, (old, new)) = ([old.0, new.0], images);
+        Ok(Comparison { plan, old, new, entries, local_notes, versions, at_ms, budget })
     }
 
     /// The changes to everything but data tables and files, including text and list parameters.
@@ -106,9 +110,7 @@ impl<'a> Comparison<'a> {
 
     /// Returns a change of [`Comparison::plan`] for display: where overrides overlap during a timer, the time is
     /// in that timer's zone instead of UTC.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn localized(&self, change: &Change) -> Change {
+    pub(super) fn localized(&self, change: &Change) -> Change {
         let mut change = change.clone();
         for detail in &mut change.details {
             if let Some(local) = self.local_notes.get(&(change.name.clone(), detail.what.clone())) {

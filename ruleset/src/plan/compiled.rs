@@ -16,7 +16,7 @@ use super::symbolic::{self, Expressions, Place};
 use super::witness::{Decision, Witness};
 use super::{Action, Change, Detail, Kind, Version, join_by_name, seed};
 use crate::contents::{Code, Contents};
-use crate::ir::{Audience, OnFault};
+use crate::ir::{OnFault, Type};
 use crate::layout::OutShape;
 use crate::meta::{FragmentMeta, OutcomeMeta, RuleMeta};
 use crate::rng;
@@ -26,6 +26,8 @@ use crate::value::Value;
 const HITS_MAX: usize = 4;
 /// Maximum number of constants and of parameter values that a search takes from each version.
 const CONSTANTS_MAX: usize = 256;
+
+const USED_UP: &str = "earlier changes used up the search budget";
 
 /// The limits of the searches of one plan.
 #[derive(Clone, Copy)]
@@ -51,6 +53,14 @@ impl Budget {
             odds_steps: QUICK_STEPS_MAX,
             ..Budget::FULL
         }
+    }
+
+    /// Takes up to `runs` runs of a module, and returns how many it got.
+    pub(super) fn spend(&mut self, runs: u64, module_bytes: usize) -> Result<u64, String> {
+        let bytes = module_bytes.max(1) as u64;
+        let runs = runs.min(self.tries).min(self.bytes / bytes);
+        self.bytes -= runs * bytes;
+        if runs == 0 { Err(USED_UP.to_owned()) } else { Ok(runs) }
     }
 }
 
@@ -222,6 +232,11 @@ fn report(
     }
 }
 
+/// Returns the rule that a detail of a fragment's change names.
+pub(super) fn rewritten_rule(detail: &Detail) -> Option<&str> {
+    detail.what.strip_prefix("the code of rule ")?.strip_suffix(" changed")
+}
+
 fn describe_rule(contents: &Contents, at: (usize, usize)) -> Vec<Detail> {
     let Some(code) = contents.fragments.get(at.0) else { return Vec::new() };
     let mut details = vec![Detail::added("on", contents.on_name(code.meta.on))];
@@ -231,23 +246,35 @@ fn describe_rule(contents: &Contents, at: (usize, usize)) -> Vec<Detail> {
     details
 }
 
-/// Returns the outcomes by label. Repeated labels are numbered.
+/// Returns each outcome's label, in order.
+pub(super) fn labels(rule: &RuleMeta) -> Vec<String> {
+    super::outcome_labels(rule.outcomes.iter().map(|one| (one.audience, one.name.as_str())))
+}
+
 fn outcomes(rule: &RuleMeta) -> BTreeMap<String, &OutcomeMeta> {
-    let mut found = BTreeMap::new();
-    for outcome in &rule.outcomes {
-        let verb = match outcome.audience {
-            Audience::Caller => "emit",
-            Audience::Cluster => "broadcast",
-        };
-        let mut label = format!("{verb} {}", outcome.name);
-        let mut number = 1;
-        while found.contains_key(&label) {
-            number += 1;
-            label = format!("{verb} {} ({number})", outcome.name);
+    labels(rule).into_iter().zip(&rule.outcomes).collect()
+}
+
+/// Returns the label, the output slot and the type of each value of a rule.
+pub(super) fn value_slots(
+    meta: &FragmentMeta,
+    shape: &OutShape,
+    rule: usize,
+) -> Vec<(String, usize, Type)> {
+    let Some(def) = meta.rules.get(rule) else { return Vec::new() };
+    let (labels, mut all) = (labels(def), Vec::new());
+    for record in shape.records.iter().filter(|record| usize::from(record.rule) == rule) {
+        let at = usize::from(record.outcome);
+        let (Some(outcome), Some(label)) = (def.outcomes.get(at), labels.get(at)) else { continue };
+        if record.loot {
+            all.push((format!("{label}: count"), record.slot as usize + 2, Type::Int));
         }
-        found.insert(label, outcome);
+        let payload = outcome.payload.iter().zip(record.payload_slot()..);
+        all.extend(
+            payload.map(|(value, slot)| (format!("{label}: {}", value.name), slot, value.ty)),
+        );
     }
-    found
+    all
 }
 
 fn outcome_signature(contents: &Contents, outcome: &OutcomeMeta) -> Vec<String> {
@@ -305,40 +332,17 @@ pub(super) fn outputs(
     rule: usize,
     slots: &[i64],
 ) -> BTreeMap<String, String> {
-    let mut values = BTreeMap::new();
-    let Some(def) = meta.rules.get(rule) else { return values };
-    let labels = outcomes(def);
-    let slot = |at: usize| slots.get(at).copied().unwrap_or(0);
-    for record in shape.records.iter().filter(|record| usize::from(record.rule) == rule) {
-        let Some(outcome) = def.outcomes.get(usize::from(record.outcome)) else { continue };
-        let label = labels.iter().find(|(_, known)| std::ptr::eq(**known, outcome));
-        let Some((label, _)) = label else { continue };
-        if record.loot {
-            let at = record.slot as usize;
-            values.insert(format!("{label}: count"), slot(at + 2).to_string());
-            values.insert(
-                format!("{label}: eligible"),
-                eligible(contents, slot(at + 1), slot(at + 3)),
-            );
-        }
-        for (index, value) in outcome.payload.iter().enumerate() {
-            let raw = slot(record.payload_slot() + index);
-            let text = Value::from_raw(value.ty, raw, contents).to_string();
-            values.insert(format!("{label}: {}", value.name), text);
-        }
-    }
-    values
+    let values = value_slots(meta, shape, rule).into_iter().map(|(label, slot, ty)| {
+        (label, Value::from_raw(ty, slots.get(slot).copied().unwrap_or(0), contents).to_string())
+    });
+    values.collect()
 }
 
-/// Lists the entries that a mask selects, or `all` if the table has no conditions.
-fn eligible(contents: &Contents, table: i64, mask: i64) -> String {
-    let table = usize::try_from(table).ok().and_then(|at| contents.tables.get(at));
-    let Some(table) = table.filter(|table| table.entries.iter().any(|e| e.conditional)) else {
-        return "all".to_owned();
-    };
-    let entries = table.entries.iter().enumerate();
-    let names = entries.filter(|(at, _)| mask >> (at % 64) & 1 == 1).map(|(_, e)| e.name.as_str());
-    names.collect::<Vec<_>>().join(", ")
+/// Keeps the constants that are likeliest to be thresholds.
+pub(super) fn smallest(constants: BTreeSet<i64>) -> BTreeSet<i64> {
+    let mut constants = Vec::from_iter(constants);
+    constants.sort_by_key(|value| value.unsigned_abs());
+    constants.into_iter().take(2 * CONSTANTS_MAX).collect()
 }
 
 /// A version, and one of its fragments with its index.
@@ -358,9 +362,7 @@ fn compare<'v>(
     if before.on_name(old.2.meta.on) != on {
         return Err("its trigger changed".to_owned());
     }
-    let mut constants = Vec::from_iter(constants);
-    constants.sort_by_key(|value| value.unsigned_abs());
-    let mut constants: BTreeSet<i64> = constants.into_iter().take(2 * CONSTANTS_MAX).collect();
+    let mut constants = smallest(constants);
     for contents in [before, after] {
         constants.extend(contents.params.values.iter().take(CONSTANTS_MAX));
     }
@@ -373,7 +375,7 @@ fn compare<'v>(
     let bytes = (old.2.wasm.len() + new.2.wasm.len()).max(1) as u64;
     let tries_max = budget.tries.min(budget.bytes / bytes);
     if tries_max == 0 {
-        return Err("earlier changes used up the search budget".to_owned());
+        return Err(USED_UP.to_owned());
     }
     let shapes = (OutShape::of(&old.2.meta), OutShape::of(&new.2.meta));
     let mut harness = Harness { old, new, space, shapes, on, tries: 0, buffer: Vec::new() };
@@ -527,10 +529,7 @@ impl Harness<'_, '_> {
 
     /// Returns whether a rule fires, or a condition is true, in the old and in the new version.
     fn holds(&self, places: [Place; 2], before: &[i64], after: &[i64]) -> (bool, bool) {
-        let bit = |place, shape: &OutShape, slots| match place {
-            Place::Rule(rule) => has_fired(slots, rule),
-            Place::Entry { mask, entry } => has_fired(slots, 64 * shape.mask_slot(mask) + entry),
-        };
+        let bit = |place: Place, shape, slots| has_fired(slots, place.bit(shape));
         (bit(places[0], &self.shapes.0, before), bit(places[1], &self.shapes.1, after))
     }
 
@@ -556,9 +555,8 @@ impl Harness<'_, '_> {
         let prev = outputs(a, &self.old.2.meta, &self.shapes.0, old, before);
         let curr = outputs(b, &self.new.2.meta, &self.shapes.1, new, after);
         // A value that only one version emits is already reported from the metadata.
-        // Eligibility is reported by entry.
-        let mut values = prev.iter().filter(|(name, _)| !name.ends_with(": eligible"));
-        let differs = values.find(|(name, value)| curr.get(*name).is_some_and(|n| n != *value));
+        let differs =
+            prev.iter().find(|(name, value)| curr.get(*name).is_some_and(|n| n != *value));
         differs.and_then(|(name, value)| {
             Some((format!("{name} = {value}"), format!("{name} = {}", curr.get(name)?)))
         })

@@ -6,6 +6,9 @@ use super::{Action, Change, Detail, Kind, join_by_name, odds};
 use crate::contents::{Code, Contents};
 use crate::ir::{EntryDef, Loot, PityDef, TableDef};
 
+/// Stands for the condition of an entry in a version without sources.
+pub(super) const UNKNOWN_CONDITION: &str = "its condition holds";
+
 pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Change> {
     let (mut found, triggers) = (BTreeMap::new(), Triggers::of(old, new));
     for (name, prev, curr) in join_by_name(&old.tables, &new.tables, |table| &table.name) {
@@ -36,6 +39,41 @@ pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Ch
         }
     }
     found.into_values().collect()
+}
+
+/// Removes the odds from a table's change and returns them. The weights that caused them take their place.
+pub(super) fn split_effects(versions: [&Contents; 2], change: &mut Change) -> Vec<Detail> {
+    let tables = versions.map(|one| one.tables.iter().find(|table| table.name == change.name));
+    let is_plain = tables.iter().flatten().all(|table| odds::is_simple(table));
+    let [old, new] = tables.map(|table| table.map_or(&[][..], |table| &table.entries));
+    let mut effects: Vec<_> = change.details.extract_if(.., |one| odds::is_detail(one)).collect();
+    let Some(table) = tables[1].or(tables[0]) else { return effects };
+    let drawn = |entry: &&EntryDef| !entry.guaranteed;
+    for (name, prev, curr) in join_by_name(old, new, |entry| &entry.name) {
+        let Some(entry) = curr.or(prev) else { continue };
+        let own = tables[usize::from(curr.is_some())].unwrap_or(table);
+        let what = label(own, entry, is_plain);
+        let at = change.details.iter().position(|one| one.what == what);
+        match (prev.filter(drawn), curr.filter(drawn), at) {
+            (Some(prev), Some(curr), _) => {
+                effects.extend(at.map(|at| change.details.remove(at)));
+                if prev.weight != curr.weight {
+                    let what = format!("{name}: weight");
+                    change.details.push(Detail::changed(what, prev.weight, curr.weight));
+                }
+            }
+            (prev, curr, Some(at)) => {
+                let Detail { old, new, .. } = &mut change.details[at];
+                for (text, entry) in [(old, prev), (new, curr)] {
+                    if let (Some(text), Some(entry)) = (text, entry) {
+                        text.insert_str(0, &format!("weight {}, ", entry.weight));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    effects
 }
 
 /// For both versions and each table, the triggers on which its conditions are evaluated, and whether a rule on that
@@ -89,7 +127,7 @@ fn total(table: &TableDef) -> u64 {
 }
 
 /// Formats a share to four significant digits with integer arithmetic: `3.5 %`, `0.0512 %`.
-fn percent(weight: u32, total: u64) -> String {
+pub(super) fn percent(weight: u32, total: u64) -> String {
     let total = u128::from(total.max(1));
     // Millionths of a percent, rounded half up.
     let parts = (u128::from(weight) * 100_000_000 + total / 2) / total;
@@ -238,7 +276,7 @@ fn condition_text(contents: &Contents, table: &TableDef, entry: &EntryDef) -> St
     }
     let key = (table.name.clone(), entry.name.clone());
     let text = contents.source.as_ref().and_then(|source| source.outline.entries.get(&key));
-    text.cloned().unwrap_or_else(|| "its condition holds".to_owned())
+    text.cloned().unwrap_or_else(|| UNKNOWN_CONDITION.to_owned())
 }
 
 fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> Vec<Detail> {

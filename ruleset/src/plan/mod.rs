@@ -32,6 +32,8 @@ pub mod remarks;
 mod renames;
 #[doc(hidden)]
 pub mod reverts;
+#[doc(hidden)]
+pub mod review;
 mod rule_odds;
 mod rules;
 mod scenario;
@@ -52,9 +54,12 @@ use serde::Serialize;
 
 use crate::breaking::{self, Finding};
 use crate::contents::Contents;
+use crate::ir::Audience;
 pub use crate::kind::{AnyKind, Kind};
 pub use comparison::Comparison;
 use compiled::Budget;
+#[doc(hidden)]
+pub use content::Excerpt;
 pub use content::{ContentChange, Extent, Totals};
 use lookups::Lookups;
 pub use odds_change::{Odds, OddsChange, odds_changes};
@@ -312,6 +317,24 @@ fn add_deprecations(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
             None => changes.push(Change::new(kind, name, Action::Changed, vec![detail])),
         }
     }
+}
+
+/// Labels a rule's outcomes, given their audiences and names. Repeated labels are numbered.
+fn outcome_labels<'a>(outcomes: impl Iterator<Item = (Audience, &'a str)>) -> Vec<String> {
+    let mut found: Vec<String> = Vec::new();
+    for (audience, name) in outcomes {
+        let verb = match audience {
+            Audience::Caller => "emit",
+            Audience::Cluster => "broadcast",
+        };
+        let (mut label, mut number) = (format!("{verb} {name}"), 1);
+        while found.contains(&label) {
+            number += 1;
+            label = format!("{verb} {name} ({number})");
+        }
+        found.push(label);
+    }
+    found
 }
 
 /// Joins two lists by name, in name order, including items that only one list has.

@@ -22,6 +22,8 @@ pub(super) const QUICK_STEPS_MAX: u64 = 20_000;
 /// Budget for the long-run odds of the tables that exceed it: enough for both versions of any table in an odds sheet.
 const LONG_RUN_STEPS_MAX: u64 = 2 * odds::STEPS_MAX;
 
+pub(super) const NOT_COMPARED: &str = "odds per roll are not compared";
+
 /// Over which rolls odds are averaged, with the remaining steps.
 enum Basis<'a> {
     FirstRolls(&'a mut u64),
@@ -182,6 +184,11 @@ pub(super) fn changes(
     found
 }
 
+/// Whether [`changes`] has written this detail. The names of entries have no spaces.
+pub(super) fn is_detail(detail: &Detail) -> bool {
+    detail.what.contains(" per roll") || detail.what.starts_with("through loot_table ")
+}
+
 type FormattedRows = Result<Vec<(String, String)>, String>;
 
 /// Lists the changed rows in the new version's order, followed by removed rows.
@@ -189,7 +196,7 @@ fn rows([prev, curr]: [Option<FormattedRows>; 2], basis: &str) -> Vec<Detail> {
     let (prev, curr) = match (prev.transpose(), curr.transpose()) {
         (Ok(prev), Ok(curr)) => (prev, curr),
         (Err(reason), _) | (_, Err(reason)) => {
-            let what = format!("odds per roll are not compared: {reason}");
+            let what = format!("{NOT_COMPARED}: {reason}");
             return vec![Detail { what, old: None, new: None }];
         }
     };

@@ -12,7 +12,7 @@ use super::{Action, Change, Detail, Kind, Machine, Version, clauses, compiled, j
 use crate::contents::{self, Contents};
 use crate::context::ContextView;
 use crate::interp;
-use crate::ir::{Audience, Expr, On, OnFault, OutcomeDef, RuleDef, Type};
+use crate::ir::{Expr, On, OnFault, OutcomeDef, RuleDef, Type};
 use crate::layout::OutShape;
 use crate::scope::Scope;
 use crate::targeted;
@@ -149,23 +149,8 @@ fn describe(view: &RuleView<'_>, detail: impl Fn(String, String) -> Detail) -> V
     details
 }
 
-/// Returns each outcome's label, in order. Repeated labels are numbered.
 fn labels(rule: &RuleDef) -> Vec<String> {
-    let mut found: Vec<String> = Vec::new();
-    for outcome in &rule.outcomes {
-        let verb = match outcome.audience {
-            Audience::Caller => "emit",
-            Audience::Cluster => "broadcast",
-        };
-        let mut label = format!("{verb} {}", outcome.name);
-        let mut number = 1;
-        while found.contains(&label) {
-            number += 1;
-            label = format!("{verb} {} ({number})", outcome.name);
-        }
-        found.push(label);
-    }
-    found
+    super::outcome_labels(rule.outcomes.iter().map(|one| (one.audience, one.name.as_str())))
 }
 
 /// Returns each outcome and its index, by label.

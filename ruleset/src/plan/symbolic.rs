@@ -4,11 +4,14 @@
 //! equal expressions share an id. Equal ids in two versions therefore mean equal behavior under equal parameters,
 //! wherever a declaration has moved the slots.
 
+pub(super) mod words;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use wasmparser::{FunctionBody, Operator, Parser, Payload};
 
+use super::compiled::value_slots;
 use crate::contents::{Code, Contents};
 use crate::ir::{On, Type};
 use crate::layout::{HEADER_BYTES, OutShape, PARAMS_OFFSET};
@@ -45,6 +48,8 @@ pub(super) struct Expressions<'a> {
 struct Outputs {
     /// Each rule's condition, followed by the values of its outcomes.
     rules: Vec<Vec<Id>>,
+    /// Each rule's values, by label.
+    values: Vec<Vec<(String, Id, Type)>>,
     /// The conditions of each mask's entries.
     masks: Vec<[Id; 64]>,
 }
@@ -54,6 +59,16 @@ struct Outputs {
 pub(super) enum Place {
     Rule(usize),
     Entry { mask: usize, entry: usize },
+}
+
+impl Place {
+    /// The output bit that says whether the rule fires, or the condition holds.
+    pub(super) fn bit(self, shape: &OutShape) -> usize {
+        match self {
+            Place::Rule(rule) => rule,
+            Place::Entry { mask, entry } => 64 * shape.mask_slot(mask) + entry,
+        }
+    }
 }
 
 impl<'a> Expressions<'a> {
@@ -125,7 +140,11 @@ impl<'a> Expressions<'a> {
                 values.push(self.typed(slot(record.payload_slot() + index)?, value.ty, side, 0));
             }
         }
-        Some(Outputs { rules, masks })
+        let values = (0..meta.rules.len()).map(|rule| {
+            let slots = value_slots(meta, &shape, rule).into_iter();
+            slots.map(|(label, at, ty)| Some((label, slot(at)?, ty))).collect()
+        });
+        Some(Outputs { values: values.collect::<Option<_>>()?, rules, masks })
     }
 
     /// Returns the expression that the code stores in each output slot.

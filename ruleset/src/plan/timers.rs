@@ -40,6 +40,34 @@ pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change>
     found
 }
 
+/// Rewords the change of a timer that fires once. Its source is a yearly timer with exceptions and an end.
+pub(super) fn word_once(versions: [&Contents; 2], change: &mut Change, at_ms: i64) {
+    let timers = versions.map(|one| one.timers.iter().find(|timer| timer.name == change.name));
+    let periods = [0, 1].map(|side| once(versions[side], timers[side]?, at_ms));
+    if periods[0] == periods[1] {
+        return;
+    }
+    let is_all = [0, 1].iter().all(|side| timers[*side].is_some() == periods[*side].is_some());
+    let replaced = ["schedule", "duration", "exceptions", "until", "next"];
+    change.details.retain(|one| !is_all || !replaced.contains(&one.what.as_str()));
+    let [old, new] =
+        [0, 1].map(|side| timers[side].map(|_| periods[side].as_deref().unwrap_or("recurring")));
+    let [old, new] = [old, new].map(|text| text.map(str::to_owned));
+    change.details.insert(0, Detail { what: String::new(), old, new });
+}
+
+fn once(contents: &Contents, timer: &TimerDef, at_ms: i64) -> Option<String> {
+    const YEAR_MS: i64 = 366 * 86_400_000;
+    let Schedule::Cron { zone: name, .. } = &timer.schedule else { return None };
+    let clock = contents.clockwork(timer).filter(|_| timer.duration_ms > 0)?;
+    let start = clock.previous_at_or_before(timer.except.until_ms?)?;
+    (clock.previous_at_or_before(start - 1) < Some(start.min(at_ms) - YEAR_MS)).then(|| {
+        let [from, until] =
+            [start, clock.end_of(start, timer.duration_ms)].map(|at| zone_of(timer).text(at));
+        format!("once, from {from} until {until} ({name})")
+    })
+}
+
 /// Describes a timer, omitting attributes that have their default value.
 fn describe(
     contents: &Contents,

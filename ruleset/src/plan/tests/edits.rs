@@ -73,8 +73,7 @@ fn behavior(version: &Contents) -> BTreeMap<(String, String), Vec<String>> {
             };
             for (at, rule) in meta.rules.iter().enumerate() {
                 let mut values = compiled::outputs(version, meta, &shape, at, &out);
-                values
-                    .retain(|name, _| compiled::has_fired(&out, at) && !name.ends_with("eligible"));
+                values.retain(|_, _| compiled::has_fired(&out, at));
                 note(rule.name.clone(), format!("{values:?}"));
             }
             for (mask, table) in meta.masks.iter().enumerate() {

@@ -1,0 +1,284 @@
+//! Says what changed rules and loot conditions do, when a version has no sources.
+//!
+//! Constants and simple comparisons are recovered from the code. For the rest, each version runs on the same
+//! generated inputs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Reviewed;
+use super::sample::{self, Sample};
+use crate::contents::Contents;
+use crate::plan::compiled::{self, Budget};
+use crate::plan::loot::UNKNOWN_CONDITION;
+use crate::plan::symbolic::words::{Term, WHEN};
+use crate::plan::symbolic::{Expressions, Place};
+use crate::plan::{Action, Change, Detail, Kind, Version, join_by_name};
+
+const MISSING: &str = "the source is missing, so parts of it (…) cannot be shown";
+
+/// A rule or a loot condition in one version.
+struct Found {
+    fragment: usize,
+    place: Place,
+    terms: Vec<Term>,
+    sample: Option<Result<Sample, String>>,
+}
+
+/// A rule or a loot condition whose words a change needs.
+struct Subject {
+    /// The index of the change.
+    change: usize,
+    /// The entry, if the change is its table's.
+    entry: Option<String>,
+    sides: [Option<Found>; 2],
+}
+
+pub(super) fn describe(
+    changes: &mut Vec<Reviewed>,
+    versions: &mut [Version<'_>; 2],
+    at_ms: i64,
+    mut budget: Budget,
+) {
+    let contents = [versions[0].contents, versions[1].contents];
+    let listed = changes.len();
+    let rewritten =
+        changes.iter().filter(|one| one.change.kind == Kind::Fragment).flat_map(|one| {
+            let names = one.change.details.iter().filter_map(compiled::rewritten_rule);
+            names.map(|name| Change::new(Kind::Rule, name, Action::Changed, Vec::new()))
+        });
+    let rewritten: Vec<_> = rewritten.map(Reviewed::of).collect();
+    changes.extend(rewritten);
+
+    let mut expressions = Expressions::new(contents[0], contents[1]);
+    let mut subjects = subjects(changes, contents, &mut expressions);
+    run_samples(&mut subjects, versions, (&expressions, at_ms), &mut budget);
+    for subject in &subjects {
+        subject.write(&mut changes[subject.change].change);
+    }
+
+    // A rule stays listed under its fragment unless its words or its results differ.
+    let shown = |one: &Detail| one.old != one.new;
+    let mut rewritten = changes.split_off(listed);
+    rewritten.retain(|one| one.change.details.iter().any(shown));
+    let names = BTreeSet::from_iter(rewritten.iter().map(|one| one.change.name.as_str()));
+    changes.retain_mut(|Reviewed { change, .. }| {
+        let is_moved =
+            |one: &Detail| compiled::rewritten_rule(one).is_some_and(|n| names.contains(n));
+        change.kind != Kind::Fragment || {
+            change.details.retain(|one| !is_moved(one));
+            !change.details.is_empty()
+        }
+    });
+    changes.extend(rewritten);
+}
+
+fn subjects(
+    changes: &[Reviewed],
+    contents: [&Contents; 2],
+    expressions: &mut Expressions<'_>,
+) -> Vec<Subject> {
+    let (rules, mut all) = (contents.map(Contents::rules), Vec::new());
+    for (at, Reviewed { change, .. }) in changes.iter().enumerate() {
+        let mut add = |entry: Option<&str>, table: Option<(&str, &str)>| {
+            let mut sides = [0, 1].map(|side| {
+                let (fragment, place) = match table {
+                    Some((table, entry)) => entry_place(contents[side], table, entry)?,
+                    None => rules[side].get(&*change.name).map(|at| (at.0, Place::Rule(at.1)))?,
+                };
+                let terms = expressions.terms(side, fragment, place)?;
+                Some(Found { fragment, place, terms, sample: None })
+            });
+            quote(&mut sides, contents, &change.name, table);
+            all.push(Subject { change: at, entry: entry.map(str::to_owned), sides });
+        };
+        match change.kind {
+            Kind::Rule => add(None, None),
+            Kind::Entry => add(None, change.name.split_once('.')),
+            Kind::LootTable => {
+                for name in change.details.iter().filter_map(unworded_entry) {
+                    add(Some(name), Some((&change.name, name)));
+                }
+            }
+            _ => {}
+        }
+    }
+    all
+}
+
+/// Returns the entry of a detail that has a placeholder for its condition.
+fn unworded_entry(detail: &Detail) -> Option<&str> {
+    let mut values = [&detail.old, &detail.new].into_iter().flatten();
+    values.any(|text| text.ends_with(UNKNOWN_CONDITION)).then(|| detail.what.split(' ').next())?
+}
+
+fn entry_place(contents: &Contents, table: &str, entry: &str) -> Option<(usize, Place)> {
+    let at = contents.tables.iter().position(|one| one.name == table)?;
+    let entry =
+        contents.tables[at].entries.iter().position(|e| e.conditional && e.name == entry)?;
+    contents.fragments.iter().enumerate().find_map(|(fragment, code)| {
+        let mask = code.meta.masks.iter().position(|table| usize::from(*table) == at)?;
+        Some((fragment, Place::Entry { mask, entry }))
+    })
+}
+
+/// Quotes the version that has sources, unless recovered words let the reader compare like with like.
+fn quote(
+    sides: &mut [Option<Found>; 2],
+    contents: [&Contents; 2],
+    rule: &str,
+    entry: Option<(&str, &str)>,
+) {
+    let is_paired = sides.iter().all(Option::is_some);
+    for (found, contents) in sides.iter_mut().zip(contents) {
+        let (Some(found), Some(source)) = (found, &contents.source) else { continue };
+        let outline = &source.outline;
+        let mut texts = BTreeMap::new();
+        if let Some((table, entry)) = entry {
+            let text = outline.entries.get(&(table.to_owned(), entry.to_owned()));
+            texts.extend(text.map(|text| (WHEN.to_owned(), text)));
+        } else if let Place::Rule(at) = found.place {
+            texts.extend(outline.rules.get(rule).map(|text| (WHEN.to_owned(), text)));
+            let labels = compiled::labels(&contents.fragments[found.fragment].meta.rules[at]);
+            for (label, values) in labels.iter().zip(outline.values.get(rule).into_iter().flatten())
+            {
+                texts.extend(values.iter().map(|(name, text)| (format!("{label}: {name}"), text)));
+            }
+        }
+        for term in found.terms.iter_mut().filter(|term| !is_paired || !term.is_whole) {
+            if let Some(text) = texts.get(&term.label) {
+                (term.text, term.is_whole) = ((*text).clone(), true);
+            }
+        }
+    }
+}
+
+/// Samples the subjects that lack words, with one pass over each fragment.
+fn run_samples(
+    subjects: &mut [Subject],
+    versions: &mut [Version<'_>; 2],
+    (expressions, at_ms): (&Expressions<'_>, i64),
+    budget: &mut Budget,
+) {
+    let mut unworded: Vec<_> = subjects.iter_mut().filter(|one| !one.is_worded()).collect();
+    let terms = unworded.iter().flat_map(|one| one.sides.iter().flatten()).flat_map(|f| &f.terms);
+    let constants = compiled::smallest(expressions.constants(terms.map(|term| term.id).collect()));
+    let mut groups = BTreeMap::<_, Vec<&mut Found>>::new();
+    for (side, found) in unworded.iter_mut().flat_map(|one| one.sides.iter_mut().enumerate()) {
+        if let Some(found) = found {
+            groups.entry((found.fragment, side)).or_default().push(found);
+        }
+    }
+    for ((fragment, side), group) in groups {
+        let places = Vec::from_iter(group.iter().map(|found| found.place));
+        let ran =
+            sample::run(&mut versions[side], (fragment, &places), (&constants, at_ms), budget);
+        let mut samples = ran.map(Vec::into_iter);
+        for found in group {
+            found.sample = samples.as_mut().map(Iterator::next).map_err(|e| e.clone()).transpose();
+        }
+    }
+}
+
+impl Subject {
+    /// The terms that differ, by label, with the condition first.
+    fn edits(&self) -> Vec<(String, [Option<&Term>; 2])> {
+        let [old, new] =
+            self.sides.each_ref().map(|side| side.as_ref().map_or(&[][..], |f| &f.terms));
+        let pairs = join_by_name(old, new, |term| &term.label).into_iter();
+        let differing =
+            pairs.filter(|(_, old, new)| old.map(|one| one.id) != new.map(|one| one.id));
+        let mut edits = Vec::from_iter(differing.map(|(label, old, new)| (label, [old, new])));
+        edits.sort_by_key(|(label, _)| label != WHEN);
+        edits
+    }
+
+    fn is_worded(&self) -> bool {
+        self.edits().iter().flat_map(|(_, terms)| terms).flatten().all(|term| term.is_whole)
+    }
+
+    fn write(&self, change: &mut Change) {
+        let edits = self.edits();
+        let [old, new] = &self.sides;
+        // Code that cannot be recovered must not read as an added or removed rule.
+        let is_paired = change.action == Action::Changed && self.entry.is_none();
+        if edits.is_empty() || is_paired && (old.is_none() || new.is_none()) {
+            return;
+        }
+        let text = |term: Option<&Term>| term.map(|term| term.text.clone());
+        if let Some(entry) = &self.entry {
+            let own = change.details.iter_mut().filter(|one| unworded_entry(one) == Some(entry));
+            for Detail { old, new, .. } in own {
+                for (shown, term) in [old, new].into_iter().zip(edits[0].1) {
+                    if let (Some(shown), Some(term)) = (shown, term) {
+                        *shown = shown.replace(UNKNOWN_CONDITION, &term.text);
+                    }
+                }
+            }
+        } else {
+            // The plan has the types of a new outcome's values, or says only that a condition changed.
+            let outcomes =
+                BTreeSet::from_iter(edits.iter().filter_map(|(l, _)| l.split(':').next()));
+            change.details.retain(|one| match (&one.old, &one.new) {
+                (None, None) => change.kind != Kind::Entry,
+                (Some(_), Some(_)) => true,
+                (old, new) => {
+                    let has_table = old.iter().chain(new).any(|text| text.starts_with("table = "));
+                    has_table || !outcomes.contains(&*one.what)
+                }
+            });
+            for one in
+                change.details.iter_mut().filter(|one| one.old.is_none() || one.new.is_none())
+            {
+                for text in
+                    one.old.iter_mut().chain(&mut one.new).filter(|t| t.starts_with("table = "))
+                {
+                    text.truncate(text.find(',').unwrap_or(text.len()));
+                }
+            }
+            let worded = edits.iter().map(|(label, [old, new])| Detail {
+                what: label.clone(),
+                old: text(*old),
+                new: text(*new),
+            });
+            let at = usize::from(change.details.first().is_some_and(|one| one.what == "on"));
+            let (when, values): (Vec<_>, Vec<_>) =
+                worded.filter(|one| one.old != one.new).partition(|one| one.what == WHEN);
+            change.details.splice(at..at, when);
+            change.details.extend(values);
+        }
+        if !self.is_worded() {
+            change.details.extend(self.measured(change.kind));
+        }
+    }
+
+    /// Says how often the rule fires and what it pays, in both versions.
+    fn measured(&self, kind: Kind) -> Vec<Detail> {
+        let prefix = self.entry.as_ref().map_or(String::new(), |entry| format!("{entry}: "));
+        let note = |what: &str| Detail { what: format!("{prefix}{what}"), old: None, new: None };
+        let mut details = vec![note(MISSING)];
+        let samples = self.sides.each_ref().map(|side| side.as_ref()?.sample.as_ref());
+        if let Some(reason) = samples.iter().flatten().find_map(|one| one.as_ref().err()) {
+            details.push(note(&format!("it was not run on generated inputs: {reason}")));
+            return details;
+        }
+        let mut add = |what: String, read: &dyn Fn(&Sample) -> Option<String>| {
+            let [old, new] = samples.map(|one| read(one?.as_ref().ok()?));
+            match (old, new) {
+                (Some(old), Some(new)) if old != new => {
+                    details.push(Detail::changed(what, old, new))
+                }
+                (Some(same), Some(_)) => details.push(note(&format!("{what} {same}, as before"))),
+                (Some(old), None) => details.push(note(&format!("{what} {old} (before)"))),
+                (None, Some(new)) => details.push(note(&format!("{what} {new}"))),
+                (None, None) => {}
+            }
+        };
+        let verb = if kind == Kind::Rule { "fires on" } else { "can drop on" };
+        add(verb.to_owned(), &|sample| Some(sample.rate()));
+        let terms = self.sides.iter().flatten().flat_map(|found| &found.terms);
+        for label in BTreeSet::from_iter(terms.map(|term| &term.label)) {
+            add(format!("{label} is"), &|sample| sample.value(label));
+        }
+        details
+    }
+}
