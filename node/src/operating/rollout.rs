@@ -8,8 +8,8 @@ use cairn_authoring::plan::{self, served};
 use cairn_authoring::version::Version as Compiled;
 use cairn_cli::flags::{ChannelArgs, ChannelSource, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
-use cairn_client::channel;
 use cairn_client::compare::Downloads;
+use cairn_client::{channel, directive};
 use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::{self, Change, Goal, Planner, breaking};
 use cairn_gossip::BundleRef;
@@ -308,7 +308,10 @@ async fn show_plan(
     change: Option<&Change>,
     format: Format,
 ) -> Result<(), Failure> {
-    let Operation { client, current, .. } = operation;
+    let Operation { client, current, author, .. } = operation;
+    if let Some(change) = change.filter(|change| change.rollout.is_some()) {
+        change.directive(current, author, None)?.encode().map_err(directive::over_limit)?;
+    }
     match current.stable_versions().first() {
         Some(live) => {
             let (old, new) = (

@@ -41,9 +41,7 @@ pub async fn prepare(
     let signer = Signer::open(&key_dir(keys)?)?;
     let directive =
         change.directive(current, author, signer.delegation(client, &change.target).await?)?;
-    let signed = identity::sign_directive(&directive, &signer.key).map_err(|fault| {
-        Failure::usage(format!("the directive exceeds a limit: {fault}")).hint("shorten --reason")
-    })?;
+    let signed = identity::sign_directive(&directive, &signer.key).map_err(over_limit)?;
     let body = postcard::to_stdvec(&signed)
         .map_err(|error| Failure::internal(format!("cannot encode the directive: {error}")))?;
     Ok(Prepared {
@@ -52,6 +50,12 @@ pub async fn prepare(
         break_glass: change.break_glass,
         body: body.into(),
     })
+}
+
+/// The error for a directive that cannot be encoded.
+pub fn over_limit(fault: impl std::fmt::Display) -> Failure {
+    Failure::usage(format!("the directive exceeds a limit: {fault}"))
+        .hint("shorten --reason or --steps")
 }
 
 impl Prepared {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use cairn_gossip::rollout::{FULL_SHARE, rank};
+use cairn_gossip::rollout::{FULL_SHARE, STEPS_MAX, rank};
 use cairn_gossip::{BundleRef, Gates, Limits, NodeId, Rollout, RolloutStrategy, Step};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
@@ -90,7 +90,7 @@ struct Candidate<'a> {
 /// its share of the live nodes, and the first at least one.
 ///
 /// # Errors
-/// Exit code 2 without a baseline or for a step that matches no node, 7 for a frozen channel.
+/// Exit code 2 without a baseline, for too many steps or one that matches no node, 7 for a frozen channel.
 pub fn rollout(
     current: &Channel,
     status: &Status,
@@ -116,6 +116,12 @@ pub fn rollout(
     }
     let candidates = candidates(status, &current.channel);
     let RolloutStrategy { steps, bake_ms, gates, paused, limits } = strategy;
+    if steps.len() > STEPS_MAX {
+        let message = format!("the rollout has {} steps, limit {STEPS_MAX}", steps.len());
+        return Err(
+            Failure::usage(message).hint("give fewer steps; the last one, 100%, counts too")
+        );
+    }
     steps.iter().try_for_each(|step| check_step(step, &candidates, &current.channel))?;
     let nodes: Vec<NodeId> = candidates.iter().filter_map(|one| one.node.parse().ok()).collect();
     // Salts stay below 2^53, which JSON can carry.
