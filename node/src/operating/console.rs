@@ -2,6 +2,7 @@
 //! the command line. The signing key is read locally for each change and is never sent anywhere.
 
 mod change;
+mod comparer;
 mod editor;
 mod issued;
 mod pages;
@@ -116,9 +117,10 @@ pub(crate) async fn start(
     if let Some(channel) = &channel {
         url.push_str(&format!("&channel={}", escape(channel)));
     }
+    let rules = workspace.as_ref().map(|one| one.rules.clone());
     let editor =
         workspace.map(|rules| editor::routes(rules, client.clone(), session.clone(), channel));
-    let routes = pages::routes(client, session.clone(), editor.unwrap_or_default());
+    let routes = pages::routes(client, session.clone(), rules, editor.unwrap_or_default());
     Ok((url, async move {
         let mut serving = pin!(axum::serve(listener, routes).into_future());
         let mut running = FuturesUnordered::new();

@@ -156,12 +156,7 @@ pub(super) async fn check(
         output::note(&format!("warning: {TARGETING}"));
     }
     let breaks = compare::breaking_changes(&old, &new)?;
-    let version = |contents, bundle: &BundleRef| Version {
-        label: bundle.version.clone(),
-        digest: bundle.digest,
-        contents,
-    };
-    let (old, new) = (version(old, &baseline), version(new, target));
+    let (old, new) = (Version::of(&baseline, old), Version::of(target, new));
     let canaries = download_canaries(downloads, current, target).await;
     let summary = Some(Summary { old, canaries, new, rules_only, format });
     if let Some(reason) = breaking::refusal(current, target, &breaks, status).filter(|_| is_guarded)

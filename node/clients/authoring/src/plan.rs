@@ -6,6 +6,8 @@ pub mod odds;
 pub mod remarks;
 pub mod reverts;
 pub mod served;
+#[cfg(test)]
+mod tests;
 mod text;
 
 use std::io::{self, Write as _};
@@ -16,6 +18,7 @@ use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_client::compare::Downloads;
+use cairn_ruleset::plan::review::Review;
 use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, Odds};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use cairn_types::channels::Channel;
@@ -30,7 +33,7 @@ use serde::{Serialize, Serializer};
 use self::checkout::Checkout;
 use self::remarks::Fleet;
 use self::reverts::{Found, New, Revert};
-use super::version::Version;
+use super::version::{UNPUBLISHED, Version};
 use crate::diagnostics;
 
 const EXAMPLES: &str = "Examples:
@@ -142,9 +145,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     }
     let options = (args.full, args.max_odds_change, &found.reverts[..]);
-    let has_checkout = args.second.is_none() && new.contents.source.is_some();
-    let checkout = has_checkout.then_some((&*args.first, &found));
-    let exit = print((&old, &groups), (&new, checkout), &fleet, at_ms, options, format)?;
+    let mut paths = args.second.iter().chain([&args.first]);
+    let rules = paths.find(|path| crate::version::is_rules(path)).map(PathBuf::as_path);
+    let exit = print((&old, &groups), (&new, rules, "--full"), &fleet, at_ms, options, format)?;
     found.print();
     Ok(exit)
 }
@@ -188,7 +191,14 @@ pub fn between(
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
-    print((old, &[]), (new, None), &Fleet::default(), at_ms, (full, None, &[]), format)
+    let for_more = format!("`{}`", history_command([old, new]));
+    print((old, &[]), (new, None, &for_more), &Fleet::default(), at_ms, (full, None, &[]), format)
+}
+
+/// The command that shows every difference between two published versions.
+fn history_command(versions: [&Version; 2]) -> String {
+    let [old, new] = versions.map(|one| &one.contents.version);
+    sanitize(&format!("cairn history {old} {new} --full")).into_owned()
 }
 
 /// The plan for the hosts that have `old`.
@@ -199,10 +209,11 @@ struct Part<'a> {
     check: Option<odds::Check>,
 }
 
-/// `groups` has the versions of a rollout. They affect the exit code only through `odds_max`.
+/// `groups` has the versions of a rollout. They affect the exit code only through `odds_max`. `for_more` is what
+/// shows the omitted parts.
 fn print(
     (old, groups): (&Version, &[(String, Version)]),
-    (new, checkout): (&Version, Option<Local<'_>>),
+    (new, rules, for_more): (&Version, Option<&Path>, &str),
     fleet: &Fleet,
     at_ms: i64,
     (full, odds_max, reverts): (bool, Option<Factor>, &[Revert]),
@@ -255,9 +266,8 @@ fn print(
                 None => output::note(&format!("{} → {}", old.label, new.label)),
             }
             let (mut out, colour) = (output::Stream::default(), diagnostics::colour_on_stdout());
-            let mut text = text::Text { out: &mut out, extent, colour };
-            let written =
-                in_words(comparison, [old, new], checkout, at_ms, |it| text.comparison(it));
+            let mut text = text::Text { out: &mut out, extent, colour, for_more };
+            let written = in_words(comparison, [old, new], rules, at_ms, |it| text.review(it));
             out.finish(written)?;
             if comparison.plan().changes.iter().any(|change| change.kind == Kind::LootTable) {
                 output::note(&odds_note());
@@ -309,39 +319,60 @@ pub fn quick_compare<'a>(old: &'a Version, new: &'a Version) -> Result<Compariso
         .map_err(comparison_error)
 }
 
-/// Renders the comparison of [`between`] as HTML.
+/// Renders the comparison of [`between`] as HTML. `rules` is where to look for missing sources.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn markup(
-    old: &Version,
-    new: &Version,
-    checkout: Option<Local<'_>>,
-) -> Result<Markup, Failure> {
+pub fn markup(old: &Version, new: &Version, rules: Option<&Path>) -> Result<Markup, Failure> {
     let at_ms = instant(None)?;
     let compiled = compare(old, new, at_ms)?;
-    Ok(in_words(&compiled, [old, new], checkout, at_ms, cairn_console::changes::changes))
+    Ok(in_words(&compiled, [old, new], rules, at_ms, |it| render(it, [old, new])))
 }
 
-/// The path of the new version's sources, and what is known about the live versions.
-pub type Local<'a> = (&'a Path, &'a Found);
+/// Like [`markup`], but looks for no sources.
+///
+/// # Errors
+/// Exit code 1 if a version's image is invalid.
+pub fn whole_markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
+    Ok(render(&review(&compare(old, new, instant(None)?)?, [old, new]), [old, new]))
+}
 
-/// Shows the comparison with the sources of `old` if Git has them, and otherwise the `compiled` one. The two
-/// always agree on whether anything has changed.
+/// Like [`whole_markup`], but leaves out what is slow: rare inputs and expensive odds.
+///
+/// # Errors
+/// Exit code 1 if a version's image is invalid.
+pub fn quick_markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
+    Ok(render(&review(&quick_compare(old, new)?, [old, new]), [old, new]))
+}
+
+fn render(review: &Review<'_>, versions: [&Version; 2]) -> Markup {
+    let is_published = versions.iter().all(|one| one.contents.version != UNPUBLISHED);
+    let for_more =
+        if is_published { history_command(versions) } else { "cairn plan --full".to_owned() };
+    cairn_console::changes::changes(review, &for_more)
+}
+
+/// Shows the comparison with the sources that Git has, and otherwise the `compiled` one. The two always agree
+/// on whether anything has changed.
 fn in_words<T>(
     compiled: &Comparison<'_>,
-    [old, new]: [&Version; 2],
-    checkout: Option<Local<'_>>,
+    versions: [&Version; 2],
+    rules: Option<&Path>,
     at_ms: i64,
-    show: impl FnOnce(&Comparison<'_>) -> T,
+    show: impl FnOnce(&Review<'_>) -> T,
 ) -> T {
-    let sources =
-        checkout.filter(|_| !compiled.plan().changes.is_empty()).and_then(|(path, found)| {
-            let revision = found.revisions.get(&old.digest).map_or("", String::as_str);
-            checkout::sources_of(path, old, revision)
-        });
-    let worded = sources.as_ref().and_then(|(_, old)| compare(old, new, at_ms).ok());
-    show(worded.as_ref().filter(|worded| !worded.is_empty()).unwrap_or(compiled))
+    let has_rules = !compiled.plan().changes.is_empty();
+    let found = versions.map(|one| has_rules.then(|| checkout::with_sources(rules, one)).flatten());
+    let [old, new] = [0, 1].map(|side| found[side].as_ref().unwrap_or(versions[side]));
+    let worded = found.iter().any(Option::is_some).then(|| compare(old, new, at_ms).ok());
+    match worded.flatten().filter(|worded| !worded.is_empty()) {
+        Some(worded) => show(&review(&worded, [old, new])),
+        None => show(&review(compiled, versions)),
+    }
+}
+
+fn review<'a>(comparison: &'a Comparison<'a>, [old, new]: [&'a Version; 2]) -> Review<'a> {
+    Review::new(comparison, [&mut *old.machine(), &mut *new.machine()], [&old.times, &new.times])
 }
 
 fn compare<'a>(old: &'a Version, new: &'a Version, at_ms: i64) -> Result<Comparison<'a>, Failure> {

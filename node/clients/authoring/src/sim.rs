@@ -287,8 +287,8 @@ pub async fn run(args: &Args, output: Output) -> Result<Exit, Failure> {
     }
     if let Some(path) = &args.page {
         let changes = match &args.rules {
-            Some(_) => Some(match Version::live(&args.node, &args.channel).await {
-                Ok(live) => Ok(super::plan::markup(&live, &version, None)?),
+            Some(rules) => Some(match Version::live(&args.node, &args.channel).await {
+                Ok(live) => Ok(super::plan::markup(&live, &version, Some(rules))?),
                 Err(failure) => Err(failure.message),
             }),
             None => None,

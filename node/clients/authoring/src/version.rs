@@ -1,5 +1,6 @@
 //! Opens a version for inspection: a directory of rules, a bundle file, or an agent's live version.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Read as _;
 use std::path::Path;
@@ -13,10 +14,13 @@ use cairn_ruleset::contents::Contents;
 use cairn_ruleset::envelope::MANIFEST_DOMAIN;
 use cairn_ruleset::image::ImageError;
 use cairn_ruleset::ir::{FieldDef, Loot, On};
+use cairn_ruleset::lang::Source;
 use cairn_ruleset::manifest::Manifest;
+use cairn_ruleset::plan::review::EnteredTimes;
 use cairn_ruleset::plan::{Machine, Reference};
 use cairn_ruleset::reads::Reads;
 use cairn_ruleset::upload::{UPLOAD_BYTES_MAX, Upload};
+use cairn_ruleset::value::parse_instant;
 use cairn_runtime::live::{Live, Runner};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -25,15 +29,28 @@ use hyper::Method;
 use super::compile::Compilation;
 use super::local;
 
+/// The number of a version that was compiled for inspection.
+pub(crate) const UNPUBLISHED: &str = "0.0.0";
+
 pub struct Version {
     /// The display name.
     pub label: String,
     /// The manifest's digest.
     pub digest: Digest,
     pub contents: Contents,
+    /// The publisher's `--revision`; empty if there is none, or it is unknown.
+    pub revision: String,
+    /// Empty without sources.
+    pub times: EnteredTimes,
 }
 
 impl Version {
+    /// A published version, without its revision.
+    pub fn of(bundle: &BundleRef, contents: Contents) -> Version {
+        let (label, revision, times) = (bundle.version.clone(), String::new(), EnteredTimes::new());
+        Version { label, digest: bundle.digest, contents, revision, times }
+    }
+
     /// Opens a folder of rules, a rule file, or a bundle file from `cairn build --out`.
     ///
     /// # Errors
@@ -49,21 +66,28 @@ impl Version {
 
     /// Like [`Version::open`], for rules that are already compiled. The label is empty.
     pub fn compiled(path: &Path, compiled: Compilation) -> Result<Version, Failure> {
-        let outline = compiled.outline.clone();
-        let (program, built) =
-            compiled.bundle("0.0.0", "").map_err(|error| local::compile_failure(path, &error))?;
+        let (outline, times) = (compiled.outline.clone(), entered_times(&compiled.sources));
+        let (program, built) = compiled
+            .bundle(UNPUBLISHED, "")
+            .map_err(|error| local::compile_failure(path, &error))?;
         let digest = digest(&built.manifest);
         let contents =
             Contents::of_sources(program, outline, &built).map_err(|e| invalid_image(&e))?;
-        Ok(Version { label: String::new(), digest, contents })
+        Ok(Version { label: String::new(), digest, contents, revision: String::new(), times })
     }
 
     fn bundle(bytes: &[u8], label: &str) -> Result<Version, Failure> {
         let upload = decode(bytes, label)?;
         let contents =
             Contents::of_bundle(&upload.manifest, &upload.blobs).map_err(|e| invalid_image(&e))?;
-        let digest = digest(&upload.manifest);
-        Ok(Version { label: label.to_owned(), digest, contents })
+        let (digest, revision) = (digest(&upload.manifest), upload.manifest.provenance.revision);
+        Ok(Version {
+            label: label.to_owned(),
+            digest,
+            contents,
+            revision,
+            times: EnteredTimes::new(),
+        })
     }
 
     /// Downloads an agent's live version.
@@ -176,7 +200,20 @@ impl Version {
 /// Label of the live version until its manifest is decoded.
 const LIVE: &str = "the live version";
 
-fn is_rules(path: &Path) -> bool {
+/// Finds the quoted instants in the sources, except those that are written in two ways.
+fn entered_times(sources: &[Source]) -> EnteredTimes {
+    let quoted = sources.iter().flat_map(|file| file.text.split('"'));
+    let mut all = BTreeMap::<_, BTreeSet<_>>::new();
+    for text in quoted.filter(|text| text.get(10..11) == Some("T")) {
+        if let Ok(ms) = parse_instant(text) {
+            all.entry(ms).or_default().insert(text);
+        }
+    }
+    let unique = all.into_iter().filter(|(_, texts)| texts.len() == 1);
+    unique.map(|(ms, texts)| (ms, String::from_iter(texts))).collect()
+}
+
+pub(crate) fn is_rules(path: &Path) -> bool {
     path.is_dir() || path.to_string_lossy().ends_with(".hcl")
 }
 

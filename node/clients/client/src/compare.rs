@@ -86,6 +86,11 @@ impl<'a> Downloads<'a> {
         .await
     }
 
+    /// Returns the publisher's `--revision`, which is empty if there was none.
+    pub async fn revision(&self, version: &BundleRef) -> Result<String, Failure> {
+        Ok(self.bundle(version).await?.manifest.provenance.revision.clone())
+    }
+
     async fn bundle(&self, version: &BundleRef) -> Result<Arc<Upload>, Failure> {
         let mut kept = self.kept.lock().await;
         if let Some((_, upload)) = kept.iter().find(|(digest, _)| *digest == version.digest) {

@@ -1,7 +1,7 @@
 //! The console's routes: the main page, a form for each action, and the comparison of two versions.
 
+use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Form as Sent, Request, State};
@@ -12,9 +12,8 @@ use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use cairn_authoring::plan::checkout::Checkout;
 use cairn_authoring::plan::reverts::{self, Found, New};
-use cairn_authoring::plan::{self, served};
-use cairn_authoring::version::Version;
-use cairn_client::compare::{self, Downloads, SMALL_ENVELOPE_BYTES};
+use cairn_authoring::plan::served;
+use cairn_client::compare::{self, Downloads};
 use cairn_client::{Client, channel, escape};
 use cairn_console::actions::Action;
 use cairn_console::arguments::{Fields, form_args};
@@ -24,7 +23,7 @@ use cairn_console::poller::{CachedView, ChannelQuery, Poller};
 use cairn_console::site::{self, Site, error_page, security_headers};
 use cairn_console::view::View;
 use cairn_control::command::guard::Snapshot;
-use cairn_types::channels::{Channel, History};
+use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -37,24 +36,12 @@ use maud::{Markup, html};
 use serde::Deserialize;
 
 use super::super::summary::REVERTS_TIMEOUT;
-use super::super::{history, kill, pending};
+use super::super::{kill, pending};
+use super::comparer::{APPROVAL, Comparer, Limits, PREVIEW, REQUESTED};
 use super::issued::{IssuedForm, scope};
 use super::pinning;
 use super::session::Session;
 
-/// Resource limits for a comparison.
-#[derive(Clone, Copy)]
-struct Limits {
-    timeout: Duration,
-    /// Versions with a larger envelope are not downloaded.
-    envelope_bytes_max: u32,
-}
-
-/// Limits for a form's preview, which must not delay a rollback.
-const PREVIEW: Limits =
-    Limits { timeout: Duration::from_secs(3), envelope_bytes_max: SMALL_ENVELOPE_BYTES };
-/// Limits for an explicitly requested comparison.
-const REQUESTED: Limits = Limits { timeout: Duration::from_secs(60), envelope_bytes_max: u32::MAX };
 /// Number of unreleased versions that are listed with a diff and a preview, which makes nodes download them.
 const REVIEWS_MAX: usize = 3;
 const FORM_BYTES_MAX: usize = 64 * 1_024;
@@ -63,16 +50,25 @@ struct Console {
     site: Arc<Site<Client>>,
     client: Client,
     session: Arc<Session>,
+    comparer: Comparer,
 }
 
-pub(super) fn routes(client: Client, session: Arc<Session>, editor: Router) -> Router {
+/// `rules` is the directory that `editor` edits.
+pub(super) fn routes(
+    client: Client,
+    session: Arc<Session>,
+    rules: Option<PathBuf>,
+    editor: Router,
+) -> Router {
     let shared = session.clone();
     let site = Arc::new(Site {
         poller: Poller::new(client.clone()),
         base: "",
         controls: Some(Box::new(move || shared.controls())),
     });
-    let console = Arc::new(Console { site: site.clone(), client, session: session.clone() });
+    let comparer = Comparer { client: client.clone(), rules };
+    let console =
+        Arc::new(Console { site: site.clone(), client, session: session.clone(), comparer });
     Router::new()
         .route("/open", get(open))
         .route("/do/{act}", get(show_form).post(submit_form))
@@ -224,7 +220,8 @@ impl Console {
             }
             _ => {
                 let live = current.version.as_ref().zip(target).filter(|(live, new)| live != new);
-                let changes = target.map(|new| self.render_served(&current, new));
+                let limits = if action == Action::Release { APPROVAL } else { PREVIEW };
+                let changes = target.map(|new| self.render_served(&current, new, limits));
                 let released = live.filter(|_| action == Action::Release);
                 let preview = released.map(|(_, new)| self.render_preview(&current, new));
                 let release = target.filter(|_| action == Action::Release);
@@ -314,12 +311,12 @@ impl Console {
     }
 
     /// Renders the changes for each group of hosts that does not have `new`, if there is one.
-    async fn render_served(&self, current: &Channel, new: &str) -> Option<Markup> {
+    async fn render_served(&self, current: &Channel, new: &str, limits: Limits) -> Option<Markup> {
         let mut all = served::versions(current);
         all.retain(|one| one.version.version != new);
         let changes: Vec<_> = all
             .iter()
-            .map(|one| self.render_changes(&current.channel, &one.version.version, new, PREVIEW))
+            .map(|one| self.comparer.render(&current.channel, [&one.version.version, new], limits))
             .collect();
         let changes = futures::future::join_all(changes).await;
         let markup = html! { @for (one, changes) in all.iter().zip(changes) {
@@ -348,47 +345,6 @@ impl Console {
             }
         }
     }
-
-    /// Renders the changes from `old` to `new`, or the error.
-    async fn render_changes(&self, channel: &str, old: &str, new: &str, limits: Limits) -> Markup {
-        let changes = self.changes(channel, old, new, limits.envelope_bytes_max);
-        let reason = match tokio::time::timeout(limits.timeout, changes).await {
-            Ok(Ok(Some(changes))) => return changes,
-            Ok(Err(failure)) => return html! { p { "Not shown: " (failure.message) } },
-            Ok(Ok(None)) => "The versions are too large for a preview: ",
-            Err(_) => "The comparison timed out: ",
-        };
-        html! {
-            p {
-                (reason)
-                a href=(format!("/changes?channel={}&old={}&new={}", escape(channel), escape(old), escape(new))) {
-                    "changes in " (new) " from " (old)
-                }
-            }
-        }
-    }
-
-    /// Downloads and compares two versions; `None` if one is too large.
-    async fn changes(
-        &self,
-        channel: &str,
-        old: &str,
-        new: &str,
-        envelope_bytes_max: u32,
-    ) -> Result<Option<Markup>, Failure> {
-        let known: History = self.client.read(&format!("/v1/channels/{channel}/history")).await?;
-        let (old, new) = (
-            history::find(&self.client, &known, old).await?,
-            history::find(&self.client, &known, new).await?,
-        );
-        if old.envelope_bytes.max(new.envelope_bytes) > envelope_bytes_max {
-            return Ok(None);
-        }
-        let old = Version::download(&self.client, &old).await?;
-        let new = Version::download(&self.client, &new).await?;
-        let compared = tokio::task::spawn_blocking(move || plan::markup(&old, &new, None));
-        compared.await.map_err(|error| Failure::internal(error.to_string()))?.map(Some)
-    }
 }
 
 #[derive(Deserialize)]
@@ -404,7 +360,7 @@ async fn compare(
     Query(query): Query<CompareQuery>,
 ) -> Response {
     let CompareQuery { channel, old, new } = &query;
-    let changes = console.render_changes(channel, old, new, REQUESTED).await;
+    let changes = console.comparer.render(channel, [old, new], REQUESTED).await;
     let body = html! {
         p { a class="back" autofocus href=(format!("/?channel={}#history", escape(channel))) { "Back" } }
         h1 { "Changes in " (new) " from " (old) }
@@ -427,7 +383,7 @@ async fn unreleased(
     for one in versions.iter().take(REVIEWS_MAX).filter(|_| current.version.is_some()) {
         let new = &one.version.version;
         let (changes, preview) = tokio::join!(
-            console.render_served(&current, new),
+            console.render_served(&current, new, APPROVAL),
             console.render_preview(&current, new)
         );
         let changes = html! {

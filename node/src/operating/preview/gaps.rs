@@ -38,11 +38,7 @@ impl Gaps {
         let rules_only = live.envelope_bytes.max(candidate.envelope_bytes) > SMALL_ENVELOPE_BYTES;
         let open = async |bundle: &BundleRef| {
             let contents = compare::download(client, bundle, rules_only).await?;
-            Ok::<_, Failure>(Version {
-                label: bundle.version.clone(),
-                digest: bundle.digest,
-                contents,
-            })
+            Ok::<_, Failure>(Version::of(bundle, contents))
         };
         let both = tokio::try_join!(open(live), open(candidate));
         let gaps = both.and_then(|(old, new)| Gaps::between([&old, &new], totals, odds_max));

@@ -26,11 +26,11 @@ loot_table "barrel" {
   entry "dirt" { weight = 9 }
   entry "wings" {
     weight = 1
-    when   = trigger.level >= 90
+    when   = trigger.level * 2 >= 90
   }
 }
 "#;
-const WORDED: &str = "trigger.level >= 90 → trigger.level >= 9\n";
+const WORDED: &str = "trigger.level * 2 >= 90 → trigger.level * 2 >= 9\n";
 
 #[test]
 fn a_review_uses_the_sources_of_the_recorded_revision_or_of_head() {
@@ -65,7 +65,7 @@ fn a_review_uses_the_sources_of_the_recorded_revision_or_of_head() {
     write(&edited);
     contains(&cli.exits(3, "plan rules"), &[WORDED]);
     assert_eq!(changes(), without_git);
-    let review = ["<del>trigger.level &gt;= 90</del>", "name=\"revision\" value=\"\""];
+    let review = ["<del>trigger.level * 2 &gt;= 90</del>", "name=\"revision\" value=\"\""];
     contains(&browser.get("/edit/plan"), &review);
     assert_eq!(git.ok("status --porcelain rules sheets"), " M rules/a.rules.hcl\n");
 
@@ -77,6 +77,20 @@ fn a_review_uses_the_sources_of_the_recorded_revision_or_of_head() {
     cli.ok("rollout 1.0.1 --reason again");
     write(&edited);
     contains(&cli.exits(3, "plan rules"), &[WORDED]);
+
+    // Two published versions: the commands find the rules in the repository, and the console has them.
+    let second = git.ok("rev-parse HEAD");
+    cli.ok(&format!("publish rules --version 1.0.2 --revision {}", second.trim()));
+    write(&RULES.replace(">= 90", ">= 50"));
+    commit();
+    contains(&cli.exits(3, "history 1.0.1 1.0.2"), &[WORDED]);
+    contains(&cli.ok("rollout 1.0.2 --plan"), &[WORDED]);
+    let quoted = ["<del>trigger.level * 2 &gt;= 90</del>", "<ins>trigger.level * 2 &gt;= 9</ins>"];
+    contains(&browser.get("/do/release?channel=hunt%2Fprod&version=1.0.2"), &quoted);
+    contains(&browser.get("/changes?channel=hunt%2Fprod&old=1.0.1&new=1.0.2"), &quoted);
+    let elsewhere = tempfile::tempdir().unwrap();
+    let plan = cli.dir(elsewhere.path()).exits(3, "history 1.0.1 1.0.2");
+    contains(&plan, &["the source is missing", "can drop on 5", "of 10000 generated inputs → 9"]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Asks Git whether a version's sources include a released commit, and which commit a version was built from.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::image::Image;
@@ -43,6 +43,41 @@ fn is_hash(text: &str) -> bool {
         && text.parse::<u64>().is_err()
 }
 
+/// Returns a published version with its sources, from Git or else from the rules as they are now. Without
+/// `rules`, it looks for the rule set in the working directory's repository.
+pub fn with_sources(rules: Option<&Path>, version: &Version) -> Option<Version> {
+    version.contents.source.is_none().then_some(())?;
+    let folders =
+        rules.map_or_else(|| folders_of(&version.contents.ruleset), |path| vec![path.into()]);
+    let mut found = folders.iter().find_map(|path| {
+        let committed = sources_of(path, version, &version.revision).map(|(_, found)| found);
+        committed.or_else(|| compile(path).filter(|now| is_same(&now.contents, &version.contents)))
+    })?;
+    found.contents.version.clone_from(&version.contents.version);
+    Some(Version { label: version.label.clone(), ..found })
+}
+
+/// Returns the folders of the working directory's repository in which a tracked file declares the rule set.
+fn folders_of(ruleset: &str) -> Vec<PathBuf> {
+    /// Each costs up to three compilations.
+    const FOLDERS_MAX: usize = 4;
+    let git = |folder: &Path, args| String::from_utf8(git::run(folder, args)?).ok();
+    let Some(root) = git(Path::new("."), &["rev-parse", "--show-toplevel"]) else {
+        return Vec::new();
+    };
+    let root = Path::new(root.trim_end_matches(['\r', '\n']));
+    let tracked = git(root, &["ls-files", "-z"]).unwrap_or_default();
+    let declares = |path: &PathBuf| {
+        let text = std::fs::read_to_string(path).unwrap_or_default();
+        text.split("ruleset")
+            .skip(1)
+            .any(|rest| rest.trim_start().starts_with(&format!("\"{ruleset}\"")))
+    };
+    let files = tracked.split('\0').filter(|name| name.ends_with(".rules.hcl"));
+    let files = files.map(|name| root.join(name)).filter(declares);
+    files.filter_map(|path| Some(path.parent()?.to_owned())).take(FOLDERS_MAX).collect()
+}
+
 /// Returns the commit in which the rules at `path` compile to the content of `version`, and those sources. It
 /// tries only `revision` and `HEAD`.
 pub fn sources_of(path: &Path, version: &Version, revision: &str) -> Option<(String, Version)> {
@@ -69,8 +104,12 @@ fn compile_at(path: &Path, folder: &Path, commit: &str) -> Option<Version> {
     git::export(folder, commit, &paths, &copy)
         .or_else(|| git::export(folder, commit, &["."], &copy))?;
     copy.extend(path.file_name().filter(|_| path.is_file()));
-    let compiled = compile::check(&copy).ok().filter(|compiled| compiled.program.is_some())?;
-    Version::compiled(&copy, compiled).ok()
+    compile(&copy)
+}
+
+fn compile(path: &Path) -> Option<Version> {
+    let compiled = compile::check(path).ok().filter(|compiled| compiled.program.is_some())?;
+    Version::compiled(path, compiled).ok()
 }
 
 /// Whether two versions differ only in their number and provenance.

@@ -9,7 +9,6 @@ use cairn_cli::output;
 use cairn_client::channel;
 use cairn_client::compare::Downloads;
 use cairn_gossip::BundleRef;
-use cairn_merkle::Digest;
 use cairn_ruleset::plan::reverts::{self, Undoes, Undone};
 use cairn_ruleset::plan::settings::{Settings, differences};
 use cairn_types::channels::{Channel, History, Quarantined};
@@ -96,8 +95,6 @@ pub struct Found {
     pub reach: Option<String>,
     /// The reason why `reverts` is unknown.
     pub unchecked: Option<String>,
-    /// The recorded revisions of the live versions.
-    pub revisions: BTreeMap<Digest, String>,
 }
 
 impl Found {
@@ -149,7 +146,6 @@ pub async fn find(
             let Some(revision) = step.and_then(|step| step.authorship.revision.as_ref()) else {
                 continue;
             };
-            found.revisions.insert(live.version.digest, revision.clone());
             if checkout.is_some_and(|checkout| checkout.lacks(revision)) {
                 found.missing_commits.push(format!(
                     "these rules lack commit {revision}, from which {} was built; merge it first",

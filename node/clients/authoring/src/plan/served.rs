@@ -17,7 +17,8 @@ pub struct Served<'a> {
 impl Served<'_> {
     pub async fn download(&self, downloads: &Downloads<'_>) -> Result<Version, Failure> {
         let contents = downloads.get(self.version).await?;
-        Ok(Version { label: self.version.version.clone(), digest: self.version.digest, contents })
+        let revision = downloads.revision(self.version).await?;
+        Ok(Version { revision, ..Version::of(self.version, contents) })
     }
 }
 

@@ -2,44 +2,56 @@
 
 use std::io::{self, Write};
 
-use cairn_ruleset::plan::{Action, Change, Comparison, ContentChange, Decision, Detail, Extent};
+use cairn_ruleset::plan::review::{Review, Reviewed};
+use cairn_ruleset::plan::{Action, ContentChange, Decision, Detail, Extent};
 use cairn_types::text::sanitize;
 
-/// Display limits without `--full`: rule changes and content changes, and details per rule change.
+/// Display limits without `--full`: changes of each sort, and the edits and consequences of one change.
 const CHANGE_COUNT_SHOWN: usize = 50;
-const DETAIL_COUNT_SHOWN: usize = 12;
+const EDIT_COUNT_SHOWN: usize = 30;
+const EFFECT_COUNT_SHOWN: usize = 12;
 
-pub(super) struct Text<W> {
+pub(super) struct Text<'a, W> {
     pub(super) out: W,
     pub(super) extent: Extent,
     pub(super) colour: bool,
+    /// The flag or command that shows everything.
+    pub(super) for_more: &'a str,
 }
 
-impl<W: Write> Text<W> {
-    pub(super) fn comparison(&mut self, comparison: &Comparison<'_>) -> io::Result<()> {
-        let (changes, shown) = (&comparison.plan().changes, self.limit(CHANGE_COUNT_SHOWN));
-        changes
-            .iter()
-            .take(shown)
-            .try_for_each(|change| self.change(&comparison.localized(change)))?;
-        self.more("", changes.len().saturating_sub(shown))?;
+impl<W: Write> Text<'_, W> {
+    pub(super) fn review(&mut self, review: &Review<'_>) -> io::Result<()> {
+        let (comparison, shown) = (review.comparison, self.limit(CHANGE_COUNT_SHOWN));
+        self.changes(&review.edited)?;
         let content = comparison.content(self.extent);
         let more = content.len().saturating_sub(shown);
         content.take(shown).try_for_each(|change| self.content(change))?;
         self.more("", more)?;
+        self.changes(&review.affected)?;
         let gap = if comparison.is_empty() { "" } else { "\n" };
         writeln!(self.out, "{gap}{}", comparison.summary())
     }
 
-    fn change(&mut self, change: &Change) -> io::Result<()> {
+    fn changes(&mut self, all: &[Reviewed]) -> io::Result<()> {
+        let shown = self.limit(CHANGE_COUNT_SHOWN);
+        all.iter().take(shown).try_for_each(|change| self.change(change))?;
+        self.more("", all.len().saturating_sub(shown))
+    }
+
+    fn change(&mut self, Reviewed { change, effects }: &Reviewed) -> io::Result<()> {
         let (kind, name) = change.title();
         self.head(change.action, kind, name)?;
-        let shown = self.limit(DETAIL_COUNT_SHOWN);
-        for detail in change.details.iter().take(shown) {
-            self.detail(&self.extent.detail(detail), change.action, "")?;
+        let mut more = 0;
+        for (details, brief) in [(&change.details, EDIT_COUNT_SHOWN), (effects, EFFECT_COUNT_SHOWN)]
+        {
+            let shown = self.limit(brief);
+            for detail in details.iter().take(shown) {
+                self.detail(&self.extent.detail(detail), change.action, "")?;
+            }
+            more += details.len().saturating_sub(shown);
         }
         writeln!(self.out)?;
-        self.more("    ", change.details.len().saturating_sub(shown))?;
+        self.more("    ", more)?;
         self.breaks(&change.breaks)?;
         match &change.decision {
             Some(Decision::Differs(witness)) => {
@@ -59,7 +71,14 @@ impl<W: Write> Text<W> {
     fn content(&mut self, change: ContentChange<'_>) -> io::Result<()> {
         self.head(change.action, change.kind.word(), change.name)?;
         write!(self.out, ": {}", change.totals)?;
-        change.details().try_for_each(|detail| self.detail(&detail, change.action, ":"))?;
+        // The whole of a large table is streamed, in the order of its keys.
+        let details: Box<dyn Iterator<Item = Detail>> = match self.extent {
+            Extent::Full => Box::new(change.details()),
+            _ => Box::new(change.excerpt(0).details.into_iter().flatten()),
+        };
+        for detail in details {
+            self.detail(&detail, change.action, ":")?;
+        }
         writeln!(self.out)?;
         for line in change.diff() {
             let escaped = line.split('\t').map(sanitize).collect::<Vec<_>>().join("\t");
@@ -111,7 +130,7 @@ impl<W: Write> Text<W> {
     fn more(&mut self, indent: &str, count: usize) -> io::Result<()> {
         match count {
             0 => Ok(()),
-            _ => writeln!(self.out, "{indent}… and {count} more (--full shows them)"),
+            _ => writeln!(self.out, "{indent}… and {count} more ({} shows them)", self.for_more),
         }
     }
 

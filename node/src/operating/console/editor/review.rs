@@ -134,12 +134,10 @@ impl Editor {
         let new = Version::compiled(&self.workspace.rules, draft.compiled)?;
         let baseline = Handle::current().block_on(self.baseline(&new));
         let olds = baseline.as_ref().map_or(&[][..], |baseline| &baseline.versions);
-        let (rules, is_watched) = (&*self.workspace.rules, self.workspace.is_watched);
-        let checkout =
-            baseline.as_ref().ok().filter(|_| !is_watched).map(|one| (rules, &one.found));
+        let rules = &*self.workspace.rules;
         let changes = html! { @for (heading, old) in olds {
             @if let Some(heading) = heading { h3 class="hosts" { (heading) } }
-            (plan::markup(old, &new, checkout)?)
+            (plan::markup(old, &new, Some(rules))?)
         } };
         let body = html! {
             @if let Some(error) = error { (pages::alert("Publishing failed:", error)) }
