@@ -19,12 +19,13 @@ pub struct Frame<'a> {
 }
 
 const OPERATE: [(&str, &str); 2] = [("/", "Fleet"), ("/pending", "Unreleased versions")];
-const DESIGN: [(&str, &str); 6] = [
+const DESIGN: [(&str, &str); 7] = [
     ("/edit", "Rules"),
     ("/edit/data", "Data tables"),
     ("/edit/calendar", "Calendar"),
     ("/edit/player", "Player"),
     ("/edit/plan", "Review changes"),
+    ("/edit/saves", "Recent saves"),
     ("/edit/history", "History"),
 ];
 

@@ -3,8 +3,11 @@
 mod commit;
 mod history;
 mod live;
+mod removal;
 mod review;
+mod saves;
 mod views;
+mod write;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,17 +20,15 @@ use axum::response::{Html, IntoResponse as _, Redirect, Response};
 use axum::routing::get;
 use cairn_authoring::draft::Draft;
 use cairn_authoring::local;
-use cairn_authoring::replace::replace;
 use cairn_client::Client;
 use cairn_console::arguments::Fields;
-use cairn_console::editor::{Rules, SCRIPT, pages};
+use cairn_console::editor::{Rewrite, Rules, SCRIPT, Saves, choose_param, pages};
 use cairn_merkle::Digest;
 use cairn_ruleset::lang::Source;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::query::{Path, Query};
 use maud::{Markup, html};
-use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
 use super::pinning::{Chosen, requested};
@@ -39,7 +40,7 @@ const FORM_BYTES_MAX: usize = 3 * cairn_sources::FILE_BYTES_MAX as usize;
 /// The rule directory that a console edits.
 pub(crate) struct Workspace {
     pub(crate) rules: PathBuf,
-    /// A shell command to run after each saved change.
+    /// A shell command to run for each file that a save or a discard has changed.
     pub(crate) commit: Option<String>,
     /// Whether `cairn dev` deploys every saved change, so that there is nothing to publish.
     pub(crate) is_watched: bool,
@@ -55,8 +56,9 @@ struct Editor {
     channel: Option<String>,
     /// The last draft whose tests passed.
     passed: Option<Digest>,
-    /// The outcome of the last save.
+    /// The outcome of the last save or discard.
     saved: Markup,
+    saves: Saves,
     /// Under `cairn dev`, the sources before the last save. The live version already has the change.
     previous: Option<Vec<Source>>,
 }
@@ -78,6 +80,7 @@ pub(super) fn routes(
         channel: None,
         passed: None,
         saved: html! {},
+        saves: Saves::default(),
         previous: None,
     };
     Router::new()
@@ -90,6 +93,7 @@ pub(super) fn routes(
         .route("/edit/calendar", get(views::calendar))
         .route("/edit/data", get(views::data))
         .route("/edit/history", get(history::show))
+        .route("/edit/saves", get(saves::show).post(saves::submit))
         .route("/edit/player", get(views::player))
         .route("/edit/odds.csv", get(views::odds))
         .route("/edit/{kind}/{name}", get(show).post(submit))
@@ -175,12 +179,18 @@ impl Editor {
 
     /// Shows a form, or saves its submission.
     fn form(&mut self, kind: &str, name: &str, query: &Fields, sent: Option<&Fields>) -> Page {
-        let (sources, part) = (self.read()?, query.get("override").map(String::as_str));
+        match kind {
+            "cancel" => return self.remove("timer", name, sent),
+            "end" => return self.remove("experiment", name, sent),
+            _ => {}
+        }
+        let part = query.get("override").or(query.get("param")).map(String::as_str);
+        let sources = self.read()?;
         let rules = Rules::scan(&sources);
-        let form = rules.form(kind, name, part).ok_or_else(|| {
-            Failure::usage(format!("there is no such form for {kind} `{name}`"))
-                .hint("it may have been renamed or removed; Rules lists what can be edited")
-        })?;
+        if let ("new", "experiment", None) = (kind, name, part) {
+            return Ok(Html(choose_param(&rules)).into_response());
+        }
+        let form = rules.form(kind, name, part).ok_or_else(|| missing(kind, name))?;
         let file = form.file();
         // The token proves that this process served this form for this text of the file.
         let token = self.session.derive_token(&[
@@ -209,7 +219,8 @@ impl Editor {
         }
         let message = form.message(sent);
         let edited = form.apply(sent, cairn_authoring::plan::instant(None)?);
-        Ok(match edited.and_then(|text| self.save(&sources, file, &text, &message)) {
+        let files = edited.map(|text| vec![Rewrite::of(file, text)]);
+        Ok(match files.and_then(|files| self.save(&sources, files, message)) {
             Ok(()) => Redirect::to("/edit/plan?saved").into_response(),
             Err(failure) => {
                 let page = pages::form(
@@ -222,36 +233,11 @@ impl Editor {
             }
         })
     }
+}
 
-    fn save(
-        &mut self,
-        sources: &[Source],
-        file: &Source,
-        text: &str,
-        message: &str,
-    ) -> Result<(), Failure> {
-        if text == file.text {
-            return Err(Failure::usage("no value was changed"));
-        }
-        let others = sources.iter().filter(|other| other.name != file.name).cloned();
-        self.verify(
-            others.chain([Source { name: file.name.clone(), text: text.to_owned() }]).collect(),
-        )?;
-        let folder = cairn_sources::base(&self.workspace.rules)
-            .map_err(|error| Failure::internal(format!("cannot find {}: {error}", file.name)))?;
-        replace(&folder.join(&file.name), &file.name, &file.text, text)?;
-        self.previous = self.workspace.is_watched.then(|| sources.to_vec());
-        let commit = |command| {
-            Handle::current().block_on(commit::run(command, &folder, &file.name, message))
-        };
-        self.saved = match self.workspace.commit.as_deref().map(commit) {
-            Some(Err(failure)) => pages::alert(&format!("Saved {}, but", file.name), &failure),
-            done => html! {
-                p class="notice well" role="status" { "✓ Saved " @if done.is_some() { "and committed " } code { (file.name) } }
-            },
-        };
-        Ok(())
-    }
+fn missing(kind: &str, name: &str) -> Failure {
+    Failure::usage(format!("there is no such form for {kind} `{name}`"))
+        .hint("it may have been renamed or removed; Rules lists what can be edited")
 }
 
 fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {

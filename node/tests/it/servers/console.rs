@@ -5,6 +5,7 @@
 
 mod designers;
 mod events;
+mod experiments;
 mod live_ops;
 
 use std::ffi::OsString;
@@ -60,7 +61,7 @@ fn node() -> OsString {
 }
 
 /// Writes the scenarios next to a `node_modules` link and returns their paths.
-fn scripts(home: &Path) -> [PathBuf; 4] {
+fn scripts(home: &Path) -> [PathBuf; 5] {
     std::os::unix::fs::symlink(tools("playwright/node_modules"), home.join("node_modules"))
         .unwrap();
     let write = |name: &str, text: &str| {
@@ -71,6 +72,7 @@ fn scripts(home: &Path) -> [PathBuf; 4] {
     [
         write("drive.mjs", include_str!("console/drive.mjs")),
         write("live_ops.mjs", include_str!("console/live_ops.mjs")),
+        write("experiments.mjs", include_str!("console/experiments.mjs")),
         write("designers.mjs", include_str!("console/designers.mjs")),
         write("events.mjs", include_str!("console/events.mjs")),
     ]

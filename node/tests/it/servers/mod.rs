@@ -10,6 +10,7 @@ mod designers;
 mod dev;
 mod doctor;
 mod editor;
+mod editor_saves;
 mod evaluate;
 mod games;
 mod guards;

@@ -6,9 +6,9 @@ use cairn_ruleset::lang::{Source, raw};
 use cairn_ruleset::value::parse_duration;
 use cairn_types::failure::Failure;
 
-use super::new_timer;
 use super::patch::Patch;
 use super::value::Kind;
+use super::{experiment, new_timer};
 use crate::arguments::Fields;
 
 const CRON_HELP: &str = "Minute, hour, day, month and weekday: 30 20 * * FRI is every Friday at 20:30. \
@@ -73,7 +73,7 @@ pub(super) struct Input<'a> {
     pub(super) block: Option<Block<'a>>,
     pub(super) attribute: &'static str,
     /// The smallest and the largest value, as text. The compiler checks those that are not numbers or durations.
-    range: Option<(String, String)>,
+    pub(super) range: Option<(String, String)>,
 }
 
 impl<'a> Input<'a> {
@@ -109,9 +109,13 @@ impl<'a> Input<'a> {
         if self.optional && typed.trim().is_empty() {
             return Ok(None);
         }
+        self.required_literal(typed, fields).map(Some)
+    }
+
+    pub(super) fn required_literal(&self, typed: &str, fields: &Fields) -> Result<String, String> {
         let literal =
             self.kind.literal(typed, self.source().unwrap_or(""), field(fields, "time_zone"))?;
-        let Some((min, max)) = &self.range else { return Ok(Some(literal)) };
+        let Some((min, max)) = &self.range else { return Ok(literal) };
         let number =
             |text: &str| text.parse().ok().or(parse_duration(text).ok().map(|ms| ms as f64));
         let is_outside = |text: &&str| match [min, *text, max].map(number) {
@@ -122,7 +126,7 @@ impl<'a> Input<'a> {
             Some(value) => {
                 Err(format!("{value} is outside {min} to {max}; enter a value in that range"))
             }
-            None => Ok(Some(literal)),
+            None => Ok(literal),
         }
     }
 
@@ -136,7 +140,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// The form of a parameter, an override, an audience, a loot table or a timer.
+/// The form of a parameter, an override, an audience, an experiment, a loot table or a timer.
 pub struct Form<'a> {
     pub(super) rules: &'a Rules<'a>,
     pub(super) block: Block<'a>,
@@ -155,6 +159,8 @@ pub(super) enum Part<'a> {
     },
     /// Another start and end for a one-off event.
     Move,
+    /// An experiment on the form's parameter.
+    NewExperiment,
 }
 
 impl<'a> Rules<'a> {
@@ -177,7 +183,7 @@ impl<'a> Rules<'a> {
 
     /// Returns a declaration's form. `part` selects a parameter's override: its index, or `new`.
     /// The kind `new` with the name `timer` creates a recurring timer, and with `once` a one-off event,
-    /// which the kind `move` postpones.
+    /// which the kind `move` postpones. With `experiment`, it creates one on the parameter `part`.
     pub fn form(&'a self, kind: &'a str, name: &str, part: Option<&str>) -> Option<Form<'a>> {
         if let ("new", "timer" | "once") = (kind, name) {
             let places = self.all("ruleset").chain(self.all("timer"));
@@ -188,6 +194,11 @@ impl<'a> Rules<'a> {
                 part: Part::NewTimer { is_once: name == "once" },
                 inputs: new_timer_inputs(name == "once"),
             });
+        }
+        if let ("new", "experiment") = (kind, name) {
+            let block = self.find("param", part?).filter(|block| block.is_editable())?;
+            let inputs = experiment::inputs(self, block);
+            return Some(Form { rules: self, block, part: Part::NewExperiment, inputs });
         }
         if kind == "move" {
             let block = self.find("timer", name).filter(|block| block.is_editable())?;
@@ -213,6 +224,10 @@ impl<'a> Rules<'a> {
                 let inputs = [share(block), Input { optional: false, ..players }];
                 inputs.into_iter().filter(|input| input.source().is_some()).collect()
             }
+            ("experiment", Part::Declaration) => {
+                let help = "Raising it moves nobody to another arm.".to_owned();
+                Vec::from_iter(block.get("share").map(|_| Input { help, ..share(block) }))
+            }
             ("loot_table", Part::Declaration) => {
                 block.children("entry").filter_map(weight).collect()
             }
@@ -223,7 +238,7 @@ impl<'a> Rules<'a> {
     }
 
     /// The input for a value of a parameter's type.
-    fn value(
+    pub(super) fn value(
         &'a self,
         param: Block<'a>,
         block: Option<Block<'a>>,
@@ -260,7 +275,7 @@ impl<'a> Rules<'a> {
             .all("timer")
             .filter(|timer| timer.get("duration").or(timer.get("until")).is_some());
         let arms = self.all("experiment").flat_map(|experiment| {
-            let arms = raw::keys(experiment.get("arms").unwrap_or("")).into_iter();
+            let arms = experiment::arm_names(experiment).into_iter();
             arms.map(move |arm| format!("{}.{arm}", experiment.raw.label))
         });
         let mut inputs = vec![
@@ -402,6 +417,7 @@ impl Form<'_> {
     pub fn message(&self, fields: &Fields) -> String {
         match self.part {
             Part::NewTimer { .. } => format!("Add timer {}", field(fields, "name")),
+            Part::NewExperiment => format!("Add experiment {}", field(fields, "name")),
             _ => format!("Change {} {}", self.block.raw.kind, self.block.raw.label),
         }
     }
@@ -417,7 +433,7 @@ impl Form<'_> {
             }
             _ => new_timer::recurring(|name| field(fields, name))?,
         };
-        patch.add_timer(self.block.raw, name, &body);
+        patch.add_declaration(self.block.raw, ("timer", name), &body);
         Ok(())
     }
 
@@ -430,6 +446,10 @@ impl Form<'_> {
         if let Part::NewTimer { .. } = self.part {
             self.add_timer(&mut patch, fields, now_ms)
                 .map_err(|reason| Failure::usage(format!("New event: {reason}")))?;
+            return Ok(patch.finish());
+        }
+        if let Part::NewExperiment = self.part {
+            experiment::add(self, &mut patch, fields)?;
             return Ok(patch.finish());
         }
         if let Part::Move = self.part {
@@ -494,14 +514,19 @@ fn add_entry(patch: &mut Patch<'_>, last: Block<'_>, fields: &Fields) -> Result<
     Ok(())
 }
 
-fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {
+pub(super) fn field<'a>(fields: &'a Fields, name: &str) -> &'a str {
     fields.get(name).map_or("", |text| text.trim())
 }
 
-fn checked_name(name: &str) -> Result<&str, String> {
-    match name.is_empty() || name.contains(|c: char| !matches!(c, 'a'..='z' | '0'..='9' | '_')) {
-        true => Err(format!("`{name}` is not a name; use a to z, 0 to 9 and _")),
-        false => Ok(name),
+pub(super) fn checked_name(name: &str) -> Result<&str, String> {
+    let is_valid = name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '_'));
+    match name {
+        "" => Err("enter a name".to_owned()),
+        _ if is_valid => Ok(name),
+        _ => Err(format!(
+            "`{name}` is not a name; use a to z, 0 to 9 and _, and begin with a letter"
+        )),
     }
 }
 

@@ -82,7 +82,8 @@ fn restore(released: &Difference, rules: &Rules<'_>, since: &[Difference]) -> Ma
     };
     let by_hand = html! { span class="soft" { "Change it in the file" } };
     let Some(form) = rules.form(key.kind, &key.name, None) else { return by_hand };
-    if released.old.is_none() && !key.part.is_empty() {
+    let is_removable = !key.part.is_empty() || ["timer", "experiment"].contains(&key.kind);
+    if released.old.is_none() && is_removable {
         return html! { a href=(form.block.url()) { "Open " (key.name) " to remove it" } };
     }
     let context = Context { differences: vec![difference.clone()], ..Context::default() };

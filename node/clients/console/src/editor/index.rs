@@ -8,9 +8,10 @@ use super::live::Context;
 use super::pages::{link, page_with, schedule, summary, uncompared};
 use crate::listing::{Row, listing, search};
 
-const KINDS: [(&str, &str); 5] = [
+const KINDS: [(&str, &str); 6] = [
     ("param", "Parameters"),
     ("timer", "Events"),
+    ("experiment", "Experiments"),
     ("loot_table", "Loot tables"),
     ("audience", "Audiences"),
     ("rule", "Rules"),
@@ -44,6 +45,7 @@ pub fn index(rules: &Rules<'_>, context: &Context, query: &str) -> String {
     let has_changes = !context.differences.is_empty();
     let actions = html! {
         a.button.main[!has_changes] href="/edit/new/timer" { (create) }
+        a class="button" href="/edit/new/experiment" { "Create an experiment…" }
         @if has_changes { a class="button main" href="/edit/plan" { (review) } }
     };
     page_with("Edit rules", &actions, &body)

@@ -66,7 +66,11 @@ impl Context {
                 (
                     _,
                     _,
-                    Part::Override(_) | Part::NewOverride | Part::NewTimer { .. } | Part::Move,
+                    Part::Override(_)
+                    | Part::NewOverride
+                    | Part::NewTimer { .. }
+                    | Part::Move
+                    | Part::NewExperiment,
                 ) => {}
                 (None, ..) => notes.push(note(format!("is not in {version}."), None)),
                 (Some(live), None, _) => {

@@ -4,6 +4,8 @@
 //! tests the edited text before it writes it.
 
 pub mod data;
+mod dependent;
+mod experiment;
 mod form;
 pub mod history;
 mod index;
@@ -11,13 +13,18 @@ mod live;
 mod new_timer;
 pub mod pages;
 mod patch;
+mod removal;
+mod saves;
 #[cfg(test)]
 mod tests;
 mod value;
 
+pub use experiment::choose_param;
 pub use form::{Form, Rules};
 pub use index::index;
 pub use live::Context;
+pub use removal::Removal;
+pub use saves::{Rewrite, Save, Saves};
 pub use value::instant_ms;
 
 /// Proposes the browser's time zone, adds date pickers, and updates odds while the user types.

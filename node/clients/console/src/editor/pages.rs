@@ -5,6 +5,7 @@ use cairn_ruleset::schedule::zone_names;
 use cairn_types::failure::Failure;
 use maud::{Markup, PreEscaped, html};
 
+use super::experiment;
 use super::form::{Block, Form, Input, Part, entry_inputs};
 use super::live::{Context, Note};
 use super::value::Kind;
@@ -78,6 +79,11 @@ pub(super) fn summary(block: Block<'_>) -> String {
                 .collect::<Vec<_>>()
                 .join(", ")
         }
+        ("experiment", share, _) => format!(
+            "{} % of players: {}",
+            share.as_deref().unwrap_or("100"),
+            experiment::arm_names(block).join(", ")
+        ),
         (_, Some(share), None) => format!("{share} % of players"),
         (_, Some(share), Some(_)) => format!("{share} % and listed players"),
         _ => "listed players".to_owned(),
@@ -90,9 +96,9 @@ pub(super) fn uncompared(context: &Context) -> Markup {
 
 /// The submitted text and the live values of a form's inputs.
 #[derive(Clone, Copy)]
-struct Filled<'a> {
-    typed: &'a Fields,
-    notes: &'a [Note],
+pub(super) struct Filled<'a> {
+    pub(super) typed: &'a Fields,
+    pub(super) notes: &'a [Note],
 }
 
 fn note(note: &Note) -> Markup {
@@ -116,6 +122,7 @@ pub fn form(
         Part::NewOverride => (format!("New override of {name}"), block.url()),
         Part::NewTimer { .. } => ("New event".to_owned(), "/edit".to_owned()),
         Part::Move => (format!("Move {name}"), block.url()),
+        Part::NewExperiment => (format!("New experiment on {name}"), block.url()),
     };
     let is_time = |input: &Input<'_>| {
         [Kind::Instant, Kind::List(Box::new(Kind::Instant))].contains(&input.kind)
@@ -132,6 +139,10 @@ pub fn form(
         p {
             @if let Part::NewTimer { .. } = form.part {
                 "An event is a timer. After saving it, give a parameter an override during that timer."
+            } @else if let Part::NewExperiment = form.part {
+                (experiment::introduction(block))
+            } @else if block.raw.kind == "experiment" {
+                "An experiment on " (summary(block)) "."
             } @else if let Some(schedule) = schedule(block) {
                 "As saved, it starts " (schedule) "."
                 @if let (Some([from, until]), Part::Declaration) = (block.period(), form.part) {
@@ -144,7 +155,7 @@ pub fn form(
         @if let Some(error) = error { (alert("Nothing was saved:", error)) }
         (uncompared(context))
         @if others.clone().next().is_some() { ul class="notice moving" id="differences" { @for one in others { li { (note(one)) } } } }
-        form class="card" method="post" autocomplete="off" {
+        @if !form.inputs.is_empty() || block.raw.kind != "experiment" { form class="card" method="post" autocomplete="off" {
             input type="hidden" name="token" value=(token);
             @if block.raw.kind == "loot_table" {
                 (weights(form, filled))
@@ -158,6 +169,10 @@ pub fn form(
                     div class="pair" { @for input in advanced { (field(input, filled)) } }
                 } }
                 (zones())
+            } @else if let Part::NewExperiment = form.part {
+                (experiment::fields(form, filled))
+                @if form.inputs.iter().any(is_time) { (time_zone(filled)) }
+                (precedence(form, filled))
             } @else if let Part::Declaration = form.part {
                 @for input in &form.inputs { (field(input, filled)) }
                 @if form.inputs.iter().any(is_time) { (time_zone(filled)) } @else if block.raw.kind == "timer" { (zones()) }
@@ -169,8 +184,13 @@ pub fn form(
                 a class="button" href=(back) { "Cancel" }
                 @if let Part::Override(_) = form.part { button name="remove" value="yes" formnovalidate { "Remove this override" } }
             }
+        } }
+        @match (block.raw.kind, form.part) {
+            ("param", Part::Declaration) => (overrides(form)),
+            ("experiment", _) => (experiment::arms(form.rules, block)),
+            ("timer", Part::Declaration) => (event_overrides(form, active.is_some())),
+            _ => {}
         }
-        @if let ("param", Part::Declaration) = (block.raw.kind, form.part) { (overrides(form)) }
         @if block.raw.kind == "loot_table" {
             p { a download href=(format!("/edit/odds.csv?table={}", escape(name))) { "Download the live odds" } " · "
                 a download href=(format!("/edit/odds.csv?table={}&rules=saved", escape(name))) { "Download the saved odds" } }
@@ -192,7 +212,7 @@ pub fn conflict(
     mut error: Failure,
 ) -> String {
     let current = shown.0;
-    if let Part::NewOverride | Part::NewTimer { .. } = current.part {
+    if let Part::NewOverride | Part::NewTimer { .. } | Part::NewExperiment = current.part {
         return form(shown, token, sent, Some(&error.hint("check your input, and save again")));
     }
     let added = entry_inputs();
@@ -226,7 +246,14 @@ fn override_fields(form: &Form<'_>, filled: Filled<'_>) -> Markup {
         fieldset { legend { "Time" } div class="pair" { (fields(&["from", "until"])) (time_zone(filled)) (fields(&["during"])) } }
         fieldset { legend { "Servers" } div class="pair" { (fields(&["zone", "shard"])) } }
         (fields(&["variant"]))
-        @if is_new && !form.block.raw.blocks.is_empty() { p {
+        @if is_new { (precedence(form, filled)) }
+    }
+}
+
+/// Offers to put new overrides before those that the parameter has.
+fn precedence(form: &Form<'_>, filled: Filled<'_>) -> Markup {
+    html! {
+        @if !form.block.raw.blocks.is_empty() { p {
             input type="checkbox" id="first" name="first" value="yes" checked[filled.typed.contains_key("first")];
             label class="inline" for="first" { " Put it first: among overrides by time or player, the first match wins." }
         } }
@@ -245,16 +272,33 @@ fn overrides(form: &Form<'_>) -> Markup {
                     td { strong { (block.text("value")) } }
                     td { @for (name, _) in block.raw.attributes.iter().filter(|(name, _)| *name != "value") { div {
                         span class="soft" { (name) " " }
-                        @match form.rules.find("audience", &block.text(name)).filter(|_| *name == "audience") {
-                            Some(audience) => { (link(audience)) ", " (summary(audience)) }
-                            None => { (block.text(name)) }
+                        @let text = block.text(name);
+                        @let (first, arm) = text.split_once('.').unwrap_or((&text, ""));
+                        @match (*name, form.rules.find(if *name == "arm" { "experiment" } else { "audience" }, first)) {
+                            ("audience", Some(audience)) => { (link(audience)) ", " (summary(audience)) }
+                            ("arm", Some(experiment)) => { (link(experiment)) "." (arm) }
+                            _ => (text),
                         }
                     } } }
                     td class="number" { a href=(format!("{url}?override={index}")) { "Edit override " (index + 1) } }
                 } } }
             }
         }
-        p { a class="button" id="add-override" href=(format!("{url}?override=new")) { "Add an override…" } }
+        p class="buttons" {
+            a class="button" id="add-override" href=(format!("{url}?override=new")) { "Add an override…" }
+            a class="button" href=(format!("/edit/new/experiment?param={}", escape(&form.block.raw.label))) { "Create an experiment…" }
+        }
+    }
+}
+
+fn event_overrides(form: &Form<'_>, is_active: bool) -> Markup {
+    let overrides = form.rules.overrides_of(form.block);
+    html! {
+        @if !overrides.is_empty() {
+            h2 { "Overrides during it" }
+            ul id="overrides" { @for one in &overrides { li { (one.markup()) } } }
+        }
+        @if !is_active { p { a class="button" href=(format!("/edit/cancel/{}", escape(&form.block.raw.label))) { "Cancel this event…" } } }
     }
 }
 
@@ -304,7 +348,7 @@ fn time_zone(filled: Filled<'_>) -> Markup {
     }
 }
 
-fn field(input: &Input<'_>, filled: Filled<'_>) -> Markup {
+pub(super) fn field(input: &Input<'_>, filled: Filled<'_>) -> Markup {
     html! {
         p {
             label for=(input.name) { (input.label) }
@@ -336,7 +380,7 @@ fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Markup {
         @match &input.kind {
             Kind::Enum(options) | Kind::Name(options) => {
                 select id=(name) name=(name) aria-describedby=[help.as_ref()] autofocus[focus] {
-                    @if input.optional { option value="" { "(no condition)" } }
+                    @if input.optional { option value="" { @if input.attribute != "value" { "(no condition)" } } }
                     @for option in options { option value=(option) selected[*option == value] { (option) } }
                 }
             }

@@ -32,6 +32,18 @@ impl<'a> Patch<'a> {
         self.remove(self.offset(block.kind)..(block.inside.end + 1).min(self.text.len()));
     }
 
+    /// Removes a top-level block, and the empty line that set it apart.
+    pub(super) fn remove_declaration(&mut self, block: &RawBlock<'_>) {
+        self.remove_block(block);
+        let Some((span, _)) = self.edits.last_mut() else { return };
+        let (before, after) = (&self.text[..span.start], &self.text[span.end..]);
+        let is_spaced = after.is_empty() || after.starts_with(['\r', '\n']);
+        let gap = ["\n\r\n", "\n\n"].into_iter().find(|gap| before.ends_with(gap));
+        if let Some(gap) = gap.filter(|_| is_spaced) {
+            span.start -= gap.len() - 1;
+        }
+    }
+
     /// Adds an override after the existing ones, or before them and their comments.
     pub(super) fn add_override(
         &mut self,
@@ -74,12 +86,17 @@ impl<'a> Patch<'a> {
         self.insert(at, &format!("{gap}{declaration}\n"));
     }
 
-    /// Adds a timer after a top-level block, whose indentation it takes.
-    pub(super) fn add_timer(&mut self, after: &RawBlock<'_>, name: &str, body: &[(&str, String)]) {
+    /// Adds a block after a top-level one, whose indentation it takes.
+    pub(super) fn add_declaration(
+        &mut self,
+        after: &RawBlock<'_>,
+        (kind, name): (&str, &str),
+        body: &[(&str, String)],
+    ) {
         let indent = Some(self.indent(after)).filter(|text| !text.is_empty()).unwrap_or("  ");
         let width = body.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         let lines = body.iter().map(|(name, value)| format!("{indent}{name:width$} = {value}\n"));
-        self.add_after(after, &format!("timer \"{name}\" {{\n{}}}", lines.collect::<String>()));
+        self.add_after(after, &format!("{kind} \"{name}\" {{\n{}}}", lines.collect::<String>()));
     }
 
     /// Returns the edited text. A file that passed `cairn fmt --check` still does.

@@ -266,3 +266,86 @@ fn loot_entries_are_added_and_removed() {
         assert!(edit(RULES, "loot_table chest", pairs).unwrap_err().contains(message), "{message}");
     }
 }
+
+const TRIAL: [(&str, &str); 10] = [
+    ("name", "pace"),
+    ("share", "20"),
+    ("arm-1", "control"),
+    ("weight-1", "3"),
+    ("value-1", "1.5"),
+    ("arm-2", "fast"),
+    ("weight-2", "1"),
+    ("value-2", "4"),
+    ("arm-3", ""),
+    ("weight-3", "1"),
+];
+
+#[test]
+fn new_experiment_gives_each_arm_an_override() {
+    let new = "\t}
+\toverride {\n\t\tarm   = pace.control\n\t\tvalue = 1.5\n\t}
+\toverride {\n\t\tarm   = pace.fast\n\t\tvalue = 4.0\n\t}
+}
+
+experiment \"pace\" {\n\tshare = 0.2\n\tarms  = { control = 3, fast = 1 }\n}\n";
+    check("new experiment rate", &TRIAL, "\t}\n}", new);
+    let with =
+        |form, more: &[(&'static str, &'static str)]| edit(RULES, form, &[&TRIAL, more].concat());
+    let texts =
+        with("new experiment motd", &[("value-1", ""), ("value-2", "\"\r\n}${a}")]).unwrap();
+    assert!(texts.contains("value = \"\"\n") && texts.contains(r#""\"\n}$${a}""#), "{texts}");
+    for (pair, message) in [
+        (("name", "gift"), "`gift` already exists"),
+        (("name", "a\" {"), "is not a name"),
+        (("share", "120"), "outside 0 to 100"),
+        (("arm-2", "2x"), "Name of arm 2: `2x` is not a name"),
+        (("arm-2", "control"), "already called `control`"),
+        (("weight-2", "0"), "Weight of arm 2: 0 is outside 1 to 1000000"),
+        (("value-2", "6"), "Value of arm 2: 6 is outside -1.0 to 5.0"),
+        (("value-3", "2"), "Name of arm 3: enter a name"),
+        (("arm-3", "slow"), "Value of arm 3:"),
+    ] {
+        let error = with("new experiment rate", &[pair]).unwrap_err();
+        assert!(error.contains(message), "{error}");
+    }
+    assert!(edit(RULES, "new experiment rate", &TRIAL[..5]).unwrap_err().contains("at least 2"));
+}
+
+/// Removes a declaration from a single file.
+fn remove(text: &str, (kind, name): (&str, &str), kept: Option<&str>) -> String {
+    let files = sources(text);
+    let edited = Rules::scan(&files).removal(kind, name).unwrap().apply(kept).remove(0).new;
+    assert_eq!(lang::check_declarations(&sources(&edited)).errors().next(), None, "{edited}");
+    edited
+}
+
+#[test]
+fn removal_restores_the_text_except_for_the_kept_values() {
+    let unix = RULES.replacen("}\n", "}\n\n", 1) + "\n";
+    let windows = format!("\u{feff}{}", unix.replace('\n', "\r\n"));
+    for text in [&lang::format(&unix).unwrap(), &unix, &windows] {
+        let trial = edit(text, "new experiment rate", &TRIAL).unwrap();
+        assert_eq!(&remove(&trial, ("experiment", "pace"), None), text);
+        assert_eq!(
+            remove(&trial, ("experiment", "pace"), Some("fast")),
+            text.replace("1.50", "4.0")
+        );
+
+        let event = [("name", "fair"), ("every", "1d"), ("duration", "1h")];
+        let event = edit(text, "new timer", &event).unwrap();
+        let event = edit(&event, "param rate new", &[("during", "fair"), ("value", "3")]).unwrap();
+        assert_eq!(&remove(&event, ("timer", "fair"), None), text);
+    }
+}
+
+#[test]
+fn a_kept_override_with_other_conditions_only_loses_its_arm() {
+    let add = |pairs: &[_]| {
+        edit(RULES, "param rate new", &[&[("zone", "us"), ("value", "3")], pairs].concat())
+    };
+    let trial = add(&[("arm", "gift.generous"), ("variant", "b")]).unwrap();
+    let ended = remove(&trial, ("experiment", "gift"), Some("generous"));
+    let words = |text: &str| text.split_whitespace().collect::<String>();
+    let expected = remove(&add(&[]).unwrap(), ("experiment", "gift"), None);
+    assert_eq!(words(&ended), words(&expected));
+}

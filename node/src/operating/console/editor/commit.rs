@@ -14,17 +14,23 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const OUTPUT_BYTES_MAX: u64 = 8 << 10;
 const SHELL: [&str; 2] = if cfg!(windows) { ["powershell", "-Command"] } else { ["/bin/sh", "-c"] };
 
-/// Runs `command` in `folder`. The file and the message are passed in the environment, never as shell text.
+/// Runs `command` in `folder` for each file, and stops at the first failure.
 pub(super) async fn run(
     command: &str,
     folder: &Path,
-    file: &str,
+    files: &[&str],
     message: &str,
 ) -> Result<(), Failure> {
-    let failed = |reason: String| {
-        Failure::internal(format!("the commit command failed: {reason}"))
-            .hint("commit the file by hand")
-    };
+    for (index, file) in files.iter().enumerate() {
+        let hint = format!("commit {} by hand", files[index..].join(", "));
+        run_once(command, folder, file, message).await.map_err(|failure| failure.hint(hint))?;
+    }
+    Ok(())
+}
+
+/// The file and the message are passed in the environment, never as shell text.
+async fn run_once(command: &str, folder: &Path, file: &str, message: &str) -> Result<(), Failure> {
+    let failed = |reason: String| Failure::internal(format!("the commit command failed: {reason}"));
     let io_failed = |error: io::Error| failed(error.to_string());
     let mut log = tempfile::tempfile().map_err(io_failed)?;
     let mut shell = Command::new(SHELL[0]);

@@ -50,6 +50,7 @@ pub(super) async fn submit(
         editor
             .check_confirmed(&sent)
             .and_then(|()| editor.publish(draft, &sent))
+            .inspect(|_| editor.saves.clear())
             .or_else(|failure| editor.review(&query, &sent, Some(&failure)))
     })
     .await

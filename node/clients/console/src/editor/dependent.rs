@@ -1,0 +1,53 @@
+//! The overrides that depend on a timer or an experiment, in any file.
+
+use maud::{Markup, html};
+
+use super::form::{Block, Rules};
+use super::pages::link;
+
+/// An override during a timer, or for an arm of an experiment.
+pub(super) struct Dependent<'a> {
+    pub(super) param: Block<'a>,
+    pub(super) block: Block<'a>,
+    /// The attribute that names the declaration.
+    attribute: &'static str,
+}
+
+impl<'a> Rules<'a> {
+    pub(super) fn overrides_of(&'a self, declaration: Block<'_>) -> Vec<Dependent<'a>> {
+        let attribute = if declaration.raw.kind == "timer" { "during" } else { "arm" };
+        let all = self.all("param").flat_map(|param| {
+            param.children("override").map(move |block| Dependent { param, block, attribute })
+        });
+        let names_it = |one: &Dependent<'_>| {
+            let path = one.block.get(attribute).unwrap_or("");
+            let name = match attribute {
+                "during" => path.rsplit('.').next(),
+                _ => path.split('.').next(),
+            };
+            name == Some(&declaration.raw.label)
+        };
+        all.filter(names_it).collect()
+    }
+}
+
+impl<'a> Dependent<'a> {
+    /// The arm, without the name of its experiment.
+    pub(super) fn arm(&self) -> Option<&'a str> {
+        Some(self.block.get("arm")?.split_once('.')?.1)
+    }
+
+    /// The names of its other conditions.
+    pub(super) fn conditions(&self) -> Vec<&'a str> {
+        let names = self.block.raw.attributes.iter().map(|(name, _)| *name);
+        names.filter(|name| !["value", "variant", self.attribute].contains(name)).collect()
+    }
+
+    /// Renders the parameter, the value and the other conditions.
+    pub(super) fn markup(&self) -> Markup {
+        html! {
+            (link(self.param)) " = " strong { (self.block.text("value").replace('\r', "")) }
+            @for name in self.conditions() { ", " span class="soft" { (name) } " " (self.block.text(name)) }
+        }
+    }
+}
