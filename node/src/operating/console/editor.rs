@@ -190,7 +190,10 @@ impl Editor {
         if let ("new", "experiment", None) = (kind, name, part) {
             return Ok(Html(choose_param(&rules)).into_response());
         }
-        let form = rules.form(kind, name, part).ok_or_else(|| missing(kind, name))?;
+        let form = rules.form(kind, name, part).ok_or_else(|| match query.get("param") {
+            Some(param) => missing("param", param),
+            None => missing(kind, name),
+        })?;
         let file = form.file();
         // The token proves that this process served this form for this text of the file.
         let token = self.session.derive_token(&[

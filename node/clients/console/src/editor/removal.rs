@@ -14,6 +14,7 @@ use super::form::{Block, Rules};
 use super::pages::{alert, page, schedule, summary};
 use super::patch::Patch;
 use super::saves::Rewrite;
+use super::value::replacement;
 use crate::arguments::Fields;
 use crate::parts::sentence;
 
@@ -83,7 +84,9 @@ impl Removal<'_> {
                 if kept.is_none() || one.arm() != kept {
                     patch.remove_block(one.block.raw);
                 } else if one.conditions().is_empty() {
-                    patch.set(one.param.raw, "default", one.block.get("value").map(str::to_owned));
+                    let old = one.param.get("default").unwrap_or("");
+                    let new = one.block.get("value").map(|new| replacement(old, new));
+                    patch.set(one.param.raw, "default", new);
                     patch.remove_block(one.block.raw);
                 } else {
                     patch.set(one.block.raw, "arm", None);

@@ -349,3 +349,14 @@ fn a_kept_override_with_other_conditions_only_loses_its_arm() {
     let expected = remove(&add(&[]).unwrap(), ("experiment", "gift"), None);
     assert_eq!(words(&ended), words(&expected));
 }
+
+#[test]
+fn a_kept_list_keeps_the_comments_of_the_default() {
+    let list = "list(text)\n\tdefault = [\n\t\t\"a\", # first\n\t\t\"b\",\n\t]";
+    let text = RULES.replace("text\n\tdefault = \"hi\"", list);
+    let pairs = [&TRIAL[..], &[("value-1", "a\nb"), ("value-2", "a\nc")]].concat();
+    let trial = edit(&text, "new experiment motd", &pairs).unwrap();
+    let ended = |arm| remove(&trial, ("experiment", "pace"), Some(arm));
+    assert!(ended("control").contains(list));
+    assert!(ended("fast").contains(&list.replace("\"b\"", "\"c\"")));
+}

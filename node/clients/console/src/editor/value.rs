@@ -81,6 +81,15 @@ impl Kind {
     }
 }
 
+/// Returns the source text `new` for use in place of `old`. A plain list keeps the old one's layout and comments.
+pub(super) fn replacement(old: &str, new: &str) -> String {
+    let items: Vec<_> = raw::literals(new).into_iter().map(|span| new[span].to_owned()).collect();
+    match new == format!("[{}]", items.join(", ")) {
+        true => list(&items, old, |item| Some(item.to_owned())),
+        false => new.to_owned(),
+    }
+}
+
 /// Rewrites the list `old`, and keeps all its comments. An item that has its own line and stays in the list
 /// keeps that line. `canonical` respells an old item like a new one.
 fn list(items: &[String], old: &str, canonical: impl Fn(&str) -> Option<String>) -> String {
