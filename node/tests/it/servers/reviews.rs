@@ -96,7 +96,8 @@ fn a_review_uses_the_sources_of_the_recorded_revision_or_of_head() {
 #[test]
 fn a_large_table_is_browsed_and_searched_by_page() {
     let _slot = slot::take();
-    let rows = (0..100_000).map(|number| format!("item{number},<b>Name {number}\n"));
+    let name = |number| if number == 5 { "Épée" } else { "<b>Name" };
+    let rows = (0..100_000).map(|number| format!("item{number},{} {number}\n", name(number)));
     let sheet = String::from_iter(["id,name\n".to_owned()].into_iter().chain(rows));
     let home = folder(&[("rules/a.rules.hcl", RULES), ("sheets/items.csv", &sheet)]);
     let server = Server::agent(home.path(), &solo(home.path(), "hunt/prod"));
@@ -112,5 +113,8 @@ fn a_large_table_is_browsed_and_searched_by_page() {
     let found = browser.get("/edit/data?table=items&q=item7777");
     contains(&found, &["11 of 100,000 rows", "<tbody><tr><td>item7777<"]);
     contains(&browser.get("/edit/data?table=items&q=NAME+54321"), &["1 of 100,000 rows"]);
+    for query in ["epee", "%C3%89p%C3%A8e"] {
+        contains(&browser.get(&format!("/edit/data?table=items&q={query}")), &["<td>Épée 5<"]);
+    }
     contains(&browser.request("/edit/data?table=nothing").returns(400).text(), &["no data table"]);
 }

@@ -7,6 +7,7 @@ use cairn_ruleset::content::{Cell, Content, Row, Table};
 use cairn_types::failure::Failure;
 use maud::{Markup, html};
 
+use super::accents::fold;
 use super::form::Rules;
 use crate::listing::search;
 use crate::view::grouped;
@@ -90,9 +91,10 @@ fn write_cell(text: &mut String, cell: Cell<'_>) {
     }
 }
 
-/// Returns the rows that contain every word of `query`, with the one whose key it is first.
+/// Returns the rows that contain every word of `query`, with the one whose key it is first. Case and accents
+/// do not matter.
 fn matches<'a>(table: Table<'a>, query: &str) -> Vec<Row<'a>> {
-    let words: Vec<String> = query.split_whitespace().map(str::to_lowercase).collect();
+    let words: Vec<String> = query.split_whitespace().map(fold).collect();
     let (exact, mut text) = (table.row_named(query).filter(|_| !words.is_empty()), String::new());
     let others = table.rows().filter(|row| {
         text.clear();
@@ -100,7 +102,7 @@ fn matches<'a>(table: Table<'a>, query: &str) -> Vec<Row<'a>> {
             write_cell(&mut text, cell);
             text.push(' ');
         }
-        let text = text.to_lowercase();
+        let text = fold(&text);
         words.iter().all(|word| text.contains(word))
             && exact.is_none_or(|one| one.key() != row.key())
     });

@@ -3,6 +3,7 @@
 //! Forms come from the source text, so they also open while the rules have errors. The caller compiles and
 //! tests the edited text before it writes it.
 
+mod accents;
 pub mod data;
 mod dependent;
 mod experiment;
