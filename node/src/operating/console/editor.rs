@@ -3,6 +3,7 @@
 mod commit;
 mod history;
 mod live;
+mod player;
 mod removal;
 mod review;
 mod saves;
@@ -94,7 +95,7 @@ pub(super) fn routes(
         .route("/edit/data", get(views::data))
         .route("/edit/history", get(history::show))
         .route("/edit/saves", get(saves::show).post(saves::submit))
-        .route("/edit/player", get(views::player))
+        .route("/edit/player", get(player::show))
         .route("/edit/odds.csv", get(views::odds))
         .route("/edit/{kind}/{name}", get(show).post(submit))
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))

@@ -3,14 +3,13 @@
 //! Compiled fragments contain no source spans or text, so this needs the sources. Each subexpression is
 //! evaluated separately, off the hot path.
 
+use std::convert::identity;
 use std::fmt::Write as _;
 use std::path::Path;
 
 use cairn_cli::output::{self, Format};
-use cairn_ruleset::context::ContextView;
-use cairn_ruleset::explain::{Explained, explain};
+use cairn_ruleset::explain::Explained;
 use cairn_ruleset::lang::{Shape, Source};
-use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::{targeted, value};
 use cairn_runtime::live::json::eval_problem;
 use cairn_runtime::live::{EvalRequest, wall_ms};
@@ -20,6 +19,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use serde::Serialize;
 
+use super::explainer::{Explainer, describe};
 use super::subject::{Subject, TriggerChoice, fields, find, is_rule, parse_trigger, trigger_name};
 use super::{Args, request_for, usage_error};
 use crate::testing::{Location, excerpt};
@@ -123,21 +123,10 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     let context = live
         .partial_context(on, &request, &reads)
         .map_err(|error| choice.add_hint(usage_error(eval_problem(&error))))?;
-    let bytes = context.bytes().map_err(|error| Failure::internal(error.to_string()))?;
-    let fragment = program.fragments.iter().find(|fragment| fragment.on == on);
-    let Some(meta) = fragment.map(|fragment| FragmentMeta::of(program, fragment)) else {
-        return Err(Failure::internal("no fragment has this trigger"));
-    };
-    let view = ContextView::new(bytes, meta.slots())
-        .ok_or_else(|| Failure::internal("the context is too short"))?;
-    let (scope, targeting) = (args.scope.scope(), live.content().targeting());
-    let mut params = program.page(&scope).values;
-    targeted::patch(targeting, &scope, &meta, &view, &mut params);
+    let explainer = Explainer::new((program, &live), (on, &context), &args.scope.scope())?;
     let mut explained = Vec::new();
     for (label, part) in &subject.parts {
-        let tree = explain(program, &meta, part, &view, &params);
-        explained
-            .push((label.clone(), tree.map_err(|fault| Failure::internal(fault.to_string()))?));
+        explained.push((label.clone(), explainer.explain(part)?));
     }
     let holds = explained.iter().find(|(label, _)| label == "when").is_none_or(|(_, e)| e.raw != 0);
     if !holds {
@@ -146,6 +135,7 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     }
     let explains = |label: &str| explained.iter().any(|(known, _)| known == label);
     let mut reads = subject.reads(explains);
+    let targeting = live.content().targeting();
     let lacks_player = targeted::extend_reads(targeting, &mut reads) && request.player == 0;
     let is_overridden = |timer: &u16| {
         let timer = program.timers.get(usize::from(*timer));
@@ -213,21 +203,8 @@ fn show(
     if let Some((_, root)) = explained.iter().find(|(label, _)| label == "when") {
         text.push_str(", decided by");
         for part in root.deciding() {
-            let inputs: Vec<String> = (part.parts.iter())
-                .filter(|inner| !inner.literal)
-                .map(|inner| format!("{} is {}", excerpt(sources, inner.span), inner.value))
-                .collect();
-            let inputs = match inputs.is_empty() {
-                true => String::new(),
-                false => format!(": {}", inputs.join(", ")),
-            };
             let location = Location::of(sources, part.span);
-            let _ = write!(
-                text,
-                "\n  {location}  {} is {}{inputs}",
-                excerpt(sources, part.span),
-                part.value
-            );
+            let _ = write!(text, "\n  {location}  {}", describe(sources, part, identity));
         }
     } else {
         text.push_str(": it has no `when`");

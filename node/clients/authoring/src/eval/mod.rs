@@ -15,9 +15,15 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 mod batch;
+mod explainer;
 mod explanation;
+pub mod page;
 mod param;
 mod subject;
+mod traced;
+mod verdicts;
+
+pub use traced::Traced;
 
 use cairn_client::escape;
 use cairn_runtime::live::Live;

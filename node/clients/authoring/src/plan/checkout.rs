@@ -4,9 +4,11 @@ use std::path::{Path, PathBuf};
 
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::image::Image;
+use cairn_ruleset::lang::Options;
 
 use super::git;
 use crate::compile;
+use crate::eval::Traced;
 use crate::version::Version;
 
 /// The location of a version's sources in Git.
@@ -81,17 +83,28 @@ fn folders_of(ruleset: &str) -> Vec<PathBuf> {
 /// Returns the commit in which the rules at `path` compile to the content of `version`, and those sources. It
 /// tries only `revision` and `HEAD`.
 pub fn sources_of(path: &Path, version: &Version, revision: &str) -> Option<(String, Version)> {
+    traced_sources_of(path, version, revision, Options::default())
+        .map(|(commit, found)| (commit, found.version))
+}
+
+/// Like [`sources_of`], with a trace if `options` asks for one.
+pub fn traced_sources_of(
+    path: &Path,
+    version: &Version,
+    revision: &str,
+    options: Options,
+) -> Option<(String, Traced)> {
     let folder = cairn_sources::base(path).ok()?;
     let commits = [revision, "HEAD"].into_iter().filter_map(|name| git::commit(&folder, name));
     let mut commits: Vec<String> = commits.collect();
     commits.dedup();
     commits.into_iter().find_map(|commit| {
-        let found = compile_at(path, &folder, &commit)?;
-        is_same(&found.contents, &version.contents).then_some((commit, found))
+        let found = compile_at(path, &folder, &commit, options)?;
+        is_same(&found.version.contents, &version.contents).then_some((commit, found))
     })
 }
 
-fn compile_at(path: &Path, folder: &Path, commit: &str) -> Option<Version> {
+fn compile_at(path: &Path, folder: &Path, commit: &str, options: Options) -> Option<Traced> {
     // Imports and content outside the folder, as far as the checkout still names them.
     let sources = cairn_sources::read(path).ok()?;
     let quoted = sources.iter().flat_map(|file| file.text.split('"'));
@@ -104,16 +117,16 @@ fn compile_at(path: &Path, folder: &Path, commit: &str) -> Option<Version> {
     git::export(folder, commit, &paths, &copy)
         .or_else(|| git::export(folder, commit, &["."], &copy))?;
     copy.extend(path.file_name().filter(|_| path.is_file()));
-    compile(&copy)
+    compile(&copy, options)
 }
 
-fn compile(path: &Path) -> Option<Version> {
-    let compiled = compile::check(path).ok().filter(|compiled| compiled.program.is_some())?;
-    Version::compiled(path, compiled).ok()
+fn compile(path: &Path, options: Options) -> Option<Traced> {
+    let compiled = compile::check_at(path, cairn_sources::read(path).ok()?, options);
+    Traced::compiled(path, compiled).ok()
 }
 
 /// Whether two versions differ only in their number and provenance.
-fn is_same(a: &Contents, b: &Contents) -> bool {
+pub fn is_same(a: &Contents, b: &Contents) -> bool {
     let [code, other_code] = [a, b].map(|one| one.fragments.iter().map(|code| code.digest));
     let images = Image::open(&a.image[..]).ok().zip(Image::open(&b.image[..]).ok());
     (&a.schema, &a.params, &a.tables, &a.timers) == (&b.schema, &b.params, &b.tables, &b.timers)

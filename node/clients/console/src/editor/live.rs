@@ -5,10 +5,14 @@ use std::collections::BTreeMap;
 use cairn_client::escape;
 use cairn_ruleset::plan::settings::{Difference, Setting};
 use cairn_ruleset::value::parse_instant;
+use cairn_types::kills::KillStatus;
 
 use super::form::{Block, Form, Input, Part, entry_inputs};
 use super::value::Kind;
 use crate::arguments::Fields;
+
+/// The kill switch of each rule, fragment or `overrides:PARAM` that is disabled.
+pub type Killed = BTreeMap<String, KillStatus>;
 
 /// The live values and timer occurrences on the editor's pages.
 #[derive(Default)]
@@ -23,6 +27,7 @@ pub struct Context {
     pub next: Vec<String>,
     /// The saved timers that are active now, each with its end in words.
     pub active: BTreeMap<String, String>,
+    pub killed: Killed,
 }
 
 /// Something in which the live version differs from a form's declaration.

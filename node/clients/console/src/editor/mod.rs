@@ -18,12 +18,13 @@ mod removal;
 mod saves;
 #[cfg(test)]
 mod tests;
+pub mod trigger;
 mod value;
 
 pub use experiment::choose_param;
 pub use form::{Form, Rules};
 pub use index::index;
-pub use live::Context;
+pub use live::{Context, Killed};
 pub use removal::Removal;
 pub use saves::{Rewrite, Save, Saves};
 pub use value::instant_ms;

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use cairn_authoring::eval::Traced;
 use cairn_authoring::version::Version;
 use cairn_authoring::{compile, plan};
 use cairn_client::channel;
-use cairn_console::editor::Context;
+use cairn_console::editor::{Context, Killed};
 use cairn_ruleset::calendar::{active_until, zone_of};
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::lang::raw::scan_blocks;
@@ -17,9 +18,10 @@ use cairn_types::failure::Failure;
 use tokio::runtime::Handle;
 
 use super::Editor;
+use crate::operating::kill;
 
 /// A form opens without live values after this time, so that an outage does not stop editing.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of occurrences that a timer's form lists.
 const NEXT_COUNT: usize = 5;
 
@@ -90,6 +92,28 @@ impl Editor {
         Version::compiled(rules, compile::check_at(rules, sources.to_vec(), Options::CASES))
     }
 
+    /// Like [`Editor::compile`], for rules that are to be explained.
+    pub(super) fn trace(&self, sources: &[Source]) -> Result<Traced, Failure> {
+        let rules = &self.workspace.rules;
+        Traced::compiled(rules, compile::check_at(rules, sources.to_vec(), Options::TRACE))
+    }
+
+    /// Returns what the channel's kill switches disable in a version.
+    pub(super) fn killed(&self, contents: &Contents) -> Result<Killed, Failure> {
+        let mut killed = Killed::new();
+        let Some(channel) = &self.channel else { return Ok(killed) };
+        let client = self.client.with_timeout(TIMEOUT);
+        let known = Handle::current().block_on(kill::read(&client, Some(channel)))?;
+        for kill in known.kills.iter().filter(|kill| kill.off) {
+            // A fragment's kill switch covers the rules that it has now, and those that it had.
+            let fragment = contents.fragments.iter().filter(|code| code.meta.name == kill.rule);
+            let rules = fragment.flat_map(|code| &code.meta.rules).map(|rule| &rule.name);
+            let names = rules.chain(&kill.rules).chain([&kill.rule]);
+            killed.extend(names.map(|name| (name.clone(), kill.clone())));
+        }
+        Ok(killed)
+    }
+
     /// Returns what a page shows besides `sources`. `timer` is the one that it edits.
     pub(super) fn context(&self, sources: &[Source], timer: Option<&str>) -> Context {
         let mut context = Context::default();
@@ -109,6 +133,7 @@ impl Editor {
                 let hosts = if current.rollout.is_some() { " (canaries only)" } else { "" };
                 context.live = format!("{}{hosts}", live.label);
             }
+            context.killed = self.killed(&saved)?;
             Ok(())
         };
         context.error = fill().err().map(|failure| failure.message);

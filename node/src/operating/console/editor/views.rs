@@ -1,32 +1,29 @@
-//! The editor's read-only pages: data tables, the calendar, a player's values, and the odds.
+//! The editor's read-only pages: data tables, the calendar and the odds.
 
 use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use axum::http::{StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Response};
-use cairn_authoring::version::Version;
+use cairn_authoring::eval::Traced;
 use cairn_authoring::{calendar, export, plan};
 use cairn_console::arguments::Fields;
-use cairn_console::editor::{Rules, data, instant_ms, pages};
+use cairn_console::editor::{Killed, Rules, data, pages};
+use cairn_console::parts::sentence;
 use cairn_ruleset::image::Image;
 use cairn_ruleset::lang::raw::scan_blocks;
-use cairn_ruleset::scope::Scope;
-use cairn_ruleset::targeting::{self, Condition, Targeting, player_id};
-use cairn_ruleset::value::instant_text;
-use cairn_sdk::Kills;
 use cairn_types::failure::Failure;
+use cairn_types::kills::KillStatus;
 use cairn_types::query::Query;
 use maud::{Markup, html};
-use tokio::runtime::Handle;
 
 use super::live::Hosts;
 use super::{Editor, Shared, field, handle, status};
-use crate::operating::kill;
 
 /// The rules that a page describes.
-struct Subject {
-    version: Version,
+pub(super) struct Subject {
+    pub(super) rules: Traced,
     description: String,
-    kills: Kills,
+    /// The channel on which they are live; `None` for the saved rules.
+    pub(super) channel: Option<String>,
 }
 
 impl Editor {
@@ -42,38 +39,41 @@ impl Editor {
             _ => None,
         };
         let Some((current, version)) = live else {
-            let description = "The saved rules, without kill switches.".to_owned();
-            return Ok(Subject {
-                version: self.compile(&sources)?,
-                description,
-                kills: Kills::default(),
-            });
+            let description = "The saved rules.".to_owned();
+            return Ok(Subject { rules: self.trace(&sources)?, description, channel: None });
         };
-        let known = Handle::current().block_on(kill::read(&self.client, Some(&current.channel)))?;
-        let kills =
-            Kills::new(known.kills.into_iter().filter(|kill| kill.off).map(|kill| kill.rule));
         let canary = current.rollout.as_ref().and(current.version.as_ref());
         let except =
             canary.map(|name| format!(", except that canaries have {name}")).unwrap_or_default();
         let description =
             format!("Version {}, which is live on {}{except}.", version.label, current.channel);
-        Ok(Subject { version, description, kills })
+        Ok(Subject { rules: version.into(), description, channel: Some(current.channel) })
     }
 
-    /// Renders a page that answers a query. `inputs` has each field's name, label and help.
-    fn lookup(
+    /// Renders a page that answers a query. `inputs` has each field's name, label and help, and `more` renders
+    /// the fields that depend on the rules.
+    pub(super) fn lookup(
         &self,
         (title, inputs): (&str, &[[&str; 3]]),
         query: &Fields,
-        answer: impl Fn(&Subject) -> Result<Markup, Failure>,
+        more: impl Fn(&Subject) -> Markup,
+        answer: impl Fn(&Subject, &Killed) -> Result<Markup, Failure>,
     ) -> Response {
-        let result = self.subject(query).and_then(|subject| {
+        let subject = self.subject(query);
+        let more = subject.as_ref().map(more).unwrap_or_default();
+        let result = subject.and_then(|subject| {
+            // Kill switches outlast releases, so they concern the saved rules too. Those also open in an outage.
+            let (kills, unknown) = match self.killed(&subject.rules.version.contents) {
+                Ok(kills) => (kills, None),
+                Err(failure) if subject.channel.is_none() => (Killed::new(), Some(failure.message)),
+                Err(failure) => return Err(failure),
+            };
             Ok(html! {
-                p class="soft" { (subject.description) }
-                @for param in subject.kills.params() {
+                p class="soft" { (subject.description) @if let Some(reason) = unknown { " Kill switches are left out: " (sentence(&reason)) } }
+                @for param in kills.values().filter_map(KillStatus::param) {
                     p class="notice look" { "A kill switch disables the overrides of " strong { (param) } "." }
                 }
-                (answer(&subject)?)
+                (answer(&subject, &kills)?)
             })
         });
         let body = html! {
@@ -93,6 +93,7 @@ impl Editor {
                         }
                     }
                 }
+                (more)
                 button class="main" { "Show" }
             }
             @match &result {
@@ -120,8 +121,8 @@ pub(super) async fn data(editor: Shared, uri: Uri, Query(fields): Query<Fields>)
             ["table", "q", "page", "rules"].map(|name| field(&fields, name));
         let request = data::Request { table, query, page, rules };
         let (subject, sources) = (editor.subject(&fields)?, editor.read()?);
-        let image =
-            Image::open(&subject.version.contents.image[..]).map_err(plan::comparison_error)?;
+        let image = Image::open(&subject.rules.version.contents.image[..])
+            .map_err(plan::comparison_error)?;
         let result = data::browse(image.content(), &Rules::scan(&sources), request);
         let body = html! {
             p class="soft" { (subject.description) " " (request.other()) }
@@ -144,110 +145,27 @@ pub(super) async fn calendar(editor: Shared, uri: Uri, Query(query): Query<Field
     ];
     handle(editor, uri, move |editor| {
         let period = INPUTS.map(|[name, ..]| field(&query, name));
-        Ok(editor.lookup(("Calendar", &INPUTS), &query, |subject| {
-            let drawn = calendar::markup(&subject.version.contents, period);
-            // The other hints name flags.
-            drawn.map_err(|failure| Failure {
-                hint: failure.hint.filter(|hint| !hint.contains("--")),
-                ..failure
-            })
-        }))
+        Ok(editor.lookup(
+            ("Calendar", &INPUTS),
+            &query,
+            |_| html! {},
+            |subject, _| {
+                let drawn = calendar::markup(&subject.rules.version.contents, period);
+                // The other hints name flags.
+                drawn.map_err(|failure| Failure {
+                    hint: failure.hint.filter(|hint| !hint.contains("--")),
+                    ..failure
+                })
+            },
+        ))
     })
     .await
-}
-
-pub(super) async fn player(editor: Shared, uri: Uri, Query(query): Query<Fields>) -> Response {
-    const INPUTS: [[&str; 3]; 5] = [
-        ["player", "Player", "The id, UUID or name that the game sends. Empty means no player."],
-        ["at", "Time", "Such as 2027-01-08 18:00. Empty means now."],
-        ["time_zone", "Time zone", "For a time that does not end in Z or an offset."],
-        ["zone", "Zone", "The server's zone, if it has one."],
-        ["shard", "Shard", "The server's shard, if it has one."],
-    ];
-    handle(editor, uri, move |editor| {
-        Ok(editor.lookup(("A player's values", &INPUTS), &query, |subject| values(subject, &query)))
-    })
-    .await
-}
-
-fn values(Subject { version, kills, .. }: &Subject, fields: &Fields) -> Result<Markup, Failure> {
-    let given = |name| Some(field(fields, name)).filter(|text| !text.is_empty());
-    let scope = Scope::new(given("zone"), given("shard"))
-        .map_err(|error| Failure::usage(error.to_string()))?;
-    let now_ms = match given("at") {
-        Some(time) => instant_ms(time, field(fields, "time_zone")).map_err(Failure::usage)?,
-        None => plan::instant(None)?,
-    };
-    let query =
-        targeting::Query { scope: &scope, player: player_id(field(fields, "player")), now_ms };
-    let live = version.evaluator(false)?.with_kills(kills);
-    let (image, overrides) = (live.image(), version.contents.targeted_overrides());
-    let targeting = image.targeting();
-    let audiences = targeting.audiences.iter().filter(|one| one.contains(query.player));
-    let arms = targeting.experiments.iter().filter_map(|one| {
-        Some(format!("arm {}.{}", one.name, one.arms.get(usize::from(one.arm(query.player)?))?.0))
-    });
-    let groups: Vec<String> =
-        audiences.map(|one| format!("audience {}", one.name)).chain(arms).collect();
-    let reasons = |name: &str| {
-        let is_killed = kills.params().any(|param| param == name);
-        let (mut has_winner, mut reasons) = (false, Vec::new());
-        for one in overrides.iter().filter(|one| one.param == name) {
-            let verdict = match obstacle(targeting, &one.when, query, |at| {
-                image.timer_active(at, now_ms)
-            }) {
-                Some(obstacle) => obstacle,
-                None if is_killed => "a kill switch disables it",
-                None if std::mem::replace(&mut has_winner, true) => "an earlier override hides it",
-                None => "applies",
-            };
-            reasons
-                .push(html! { small { (one.value) " " (one.phrase) ": " strong { (verdict) } } });
-        }
-        (has_winner, reasons)
-    };
-    Ok(html! {
-        p {
-            "At " (instant_text(now_ms)) ", "
-            @if query.player == 0 { "without a player." }
-            @else if groups.is_empty() { "player " (query.player) " is in no audience or arm." }
-            @else { "player " (query.player) " is in " (groups.join(", ")) "." }
-        }
-        table id="values" {
-            thead { tr { th { "Parameter" } th { "Value" } th { "Why" } } }
-            tbody { @for param in live.params_for(query) { tr {
-                @let (has_winner, reasons) = reasons(&param.name);
-                td { (param.name) }
-                td { strong { (param.value) } @if let Some(unit) = &param.unit { " " (unit) } }
-                td {
-                    @if has_winner { "variant " (param.variant) } @else { "the " (param.variant) " value" }
-                    @for reason in reasons { (reason) }
-                }
-            } } }
-        }
-    })
-}
-
-/// Names the first condition that does not hold.
-fn obstacle(
-    targeting: &Targeting,
-    when: &Condition,
-    query: targeting::Query<'_>,
-    active: impl Fn(u16) -> bool,
-) -> Option<&'static str> {
-    let all = [
-        (!when.applies_in(query.scope), "it is for another zone or shard"),
-        (!targeting.matches(&when.without_time(), query, &active), "it is for other players"),
-        (when.from_ms.is_some_and(|from| query.now_ms < from), "it has not started"),
-        (when.until_ms.is_some_and(|until| until <= query.now_ms), "it has ended"),
-        (!when.during.is_none_or(&active), "its timer is not active"),
-    ];
-    all.into_iter().find_map(|(holds, reason)| holds.then_some(reason))
 }
 
 pub(super) async fn odds(editor: Shared, uri: Uri, Query(query): Query<Fields>) -> Response {
     handle(editor, uri, move |editor| {
-        let sheet = export::odds_sheet(&editor.subject(&query)?.version, field(&query, "table"))?;
+        let sheet =
+            export::odds_sheet(&editor.subject(&query)?.rules.version, field(&query, "table"))?;
         let headers = [
             (CONTENT_TYPE, "text/csv; charset=utf-8"),
             (CONTENT_DISPOSITION, "attachment; filename=odds.csv"),
