@@ -1,4 +1,4 @@
-//! A searchable list of names, grouped by kind and file. `live.js` also filters it while the user types.
+//! A searchable list of names, grouped by kind, and some kinds by file. `live.js` also filters it while the user types.
 
 use std::collections::BTreeMap;
 
@@ -11,9 +11,11 @@ pub(crate) struct Row<'a> {
     /// The heading of its section.
     pub(crate) kind: &'a str,
     pub(crate) file: &'a str,
+    /// Whether its kind is grouped by file, and so collapses in a long list.
+    pub(crate) is_filed: bool,
     /// The text that a search matches, besides the file's name.
     pub(crate) text: String,
-    /// Whether its file starts expanded in a long list too.
+    /// Whether it comes first in its kind, or else its file starts expanded in a long list too.
     pub(crate) is_notable: bool,
     pub(crate) markup: Markup,
 }
@@ -36,15 +38,24 @@ pub(crate) fn listing(mut rows: Vec<Row<'_>>, query: &str) -> Markup {
         words.iter().all(|word| text.contains(word))
     });
     let is_short = rows.len() <= OPEN_ROWS_MAX || !words.is_empty();
+    let kinds: Vec<_> = rows.chunk_by(|a, b| a.kind == b.kind).collect();
+    let anchor = |kind: &str| kind.to_lowercase().replace(' ', "-");
+    let item = |row: &Row<'_>| html! { li data-text=(format!("{} {}", row.file, row.text)) { (row.markup) } };
     html! { div class="listing" {
+        @if !is_short && rows.iter().any(|row| !row.is_filed) { nav class="pages" aria-label="Kinds" {
+            @for rows in &kinds { a href=(format!("#{}", anchor(rows[0].kind))) { (rows[0].kind) } }
+        } }
         p class="soft nothing" { "Nothing matches the search." }
-        @for rows in rows.chunk_by(|a, b| a.kind == b.kind) { section {
-            h2 { (rows[0].kind) " " span class="count" { (rows.len()) } }
-            div class="files" { @for (file, rows) in by_file(rows) {
+        @for rows in kinds { section {
+            h2 id=(anchor(rows[0].kind)) { (rows[0].kind) " " span class="count" { (rows.len()) } }
+            @if rows[0].is_filed { div class="files" { @for (file, rows) in by_file(rows) {
                 details open[is_short || rows.iter().any(|row| row.is_notable)] {
                     summary { (file) " " span class="count" { (rows.len()) } }
-                    ul { @for row in rows { li data-text=(format!("{file} {}", row.text)) { (row.markup) } } }
+                    ul { @for row in rows { (item(row)) } }
                 }
+            } } } @else { ul class="tiles" {
+                @let (first, rest): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row.is_notable);
+                @for row in first.into_iter().chain(rest) { (item(row)) }
             } }
         } }
     } }

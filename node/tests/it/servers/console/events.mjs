@@ -28,7 +28,8 @@ await look("production");
 await follow("treasure_hunt/staging", "Healthy");
 check(production !== (await band()), "staging looks like production");
 await follow("Rules", "Edit rules");
-check((await page.evaluate(() => document.body.scrollHeight)) < 2_000, "the list of rules is too long");
+const first = await page.locator(".listing li strong").first().boundingBox();
+check(first !== null && first.y < 400, "the list of rules does not open with values");
 await look("rules");
 
 await follow("Create an event", "New event");
