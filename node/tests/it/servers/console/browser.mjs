@@ -80,8 +80,8 @@ export async function send(reason) {
 }
 
 /**
- * Looks at the page in every width and both colour schemes: nothing is wider than the page, and every text
- * stands out from what is behind it as WCAG AA wants it.
+ * Looks at the page in every width and both colour schemes: nothing is wider than the page, no word is broken, and
+ * every text stands out from what is behind it as WCAG AA wants it.
  * @param {string} name
  */
 export async function look(name) {
@@ -132,6 +132,13 @@ function unreadable() {
     const at = texts.currentNode.parentElement;
     const text = texts.currentNode.textContent?.trim();
     if (!at || !text || at.closest(".unseen, .skip, noscript") || !at.checkVisibility()) continue;
+    // A word that is too long for a phone, such as a digest, has to break.
+    for (const word of texts.currentNode.textContent?.matchAll(/(?<!\w)\w{2,24}(?!\w)/g) ?? []) {
+      const range = new Range();
+      range.setStart(texts.currentNode, word.index);
+      range.setEnd(texts.currentNode, word.index + word[0].length);
+      if (range.getClientRects().length > 1) found.push(`broken word: ${word[0]}`);
+    }
     let behind = /** @type {Element | null} */ (at);
     while (behind && read(getComputedStyle(behind).backgroundColor)[3] !== 255) behind = behind.parentElement;
     const style = getComputedStyle(at);
