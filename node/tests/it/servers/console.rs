@@ -7,6 +7,7 @@ mod designers;
 mod events;
 mod experiments;
 mod live_ops;
+mod player;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

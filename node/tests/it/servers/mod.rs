@@ -29,6 +29,7 @@ mod overrides;
 mod package;
 mod param_kills;
 mod plan;
+mod player;
 mod released;
 mod remote;
 mod reviews;
