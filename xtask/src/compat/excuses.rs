@@ -3,12 +3,20 @@
 //! CONTRIBUTING.md says what is excusable. A test stops at its first failed assertion, so check the rest of it
 //! before adding it here.
 
-pub(super) const EXCUSES: &[Excuse] = &[Excuse {
-    test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
-    failure: r#"no Some("cairn_build_info{version="#,
-    reason: "it expects its own version number",
-    may_pass: false,
-}];
+pub(super) const EXCUSES: &[Excuse] = &[
+    Excuse {
+        test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
+        failure: r#"no Some("cairn_build_info{version="#,
+        reason: "it expects its own version number",
+        may_pass: false,
+    },
+    Excuse {
+        test: "servers::console::events::events_tables_a_release_and_a_kill_stay_on_staging",
+        failure: "the list of rules is too long",
+        reason: "the console's layout: Rules opens with its values unfolded",
+        may_pass: false,
+    },
+];
 
 /// Exit codes of nextest.
 const NO_TESTS_RUN: i32 = 4;

@@ -45,16 +45,13 @@ fn is_hash(text: &str) -> bool {
         && text.parse::<u64>().is_err()
 }
 
-/// Returns a published version with its sources, from Git or else from the rules as they are now. Without
-/// `rules`, it looks for the rule set in the working directory's repository.
+/// Returns a published version with [its sources](sources_of). Without `rules`, it looks for the rule set in the working directory's repository.
 pub fn with_sources(rules: Option<&Path>, version: &Version) -> Option<Version> {
     version.contents.source.is_none().then_some(())?;
     let folders =
         rules.map_or_else(|| folders_of(&version.contents.ruleset), |path| vec![path.into()]);
-    let mut found = folders.iter().find_map(|path| {
-        let committed = sources_of(path, version, &version.revision).map(|(_, found)| found);
-        committed.or_else(|| compile(path).filter(|now| is_same(&now.contents, &version.contents)))
-    })?;
+    let mut found =
+        folders.iter().find_map(|path| sources_of(path, version, Options::default()))?.version;
     found.contents.version.clone_from(&version.contents.version);
     Some(Version { label: version.label.clone(), ..found })
 }
@@ -80,22 +77,23 @@ fn folders_of(ruleset: &str) -> Vec<PathBuf> {
     files.filter_map(|path| Some(path.parent()?.to_owned())).take(FOLDERS_MAX).collect()
 }
 
-/// Returns the commit in which the rules at `path` compile to the content of `version`, and those sources. It
-/// tries only `revision` and `HEAD`.
-pub fn sources_of(path: &Path, version: &Version, revision: &str) -> Option<(String, Version)> {
-    traced_sources_of(path, version, revision, Options::default())
-        .map(|(commit, found)| (commit, found.version))
+/// Returns the rules at `path` that compile to the content of `version`: those of its revision, of `HEAD`, or
+/// else the current files. `options` may ask for a trace.
+pub fn sources_of(path: &Path, version: &Version, options: Options) -> Option<Traced> {
+    let current =
+        || compile(path, options).filter(|now| is_same(&now.version.contents, &version.contents));
+    committed(path, version, options).map(|(_, found)| found).or_else(current)
 }
 
-/// Like [`sources_of`], with a trace if `options` asks for one.
-pub fn traced_sources_of(
-    path: &Path,
-    version: &Version,
-    revision: &str,
-    options: Options,
-) -> Option<(String, Traced)> {
+/// Returns the commit in which the rules at `path` compile to the content of `version`, if it is its revision or `HEAD`.
+pub fn commit_of(path: &Path, version: &Version) -> Option<String> {
+    committed(path, version, Options::default()).map(|(commit, _)| commit)
+}
+
+fn committed(path: &Path, version: &Version, options: Options) -> Option<(String, Traced)> {
     let folder = cairn_sources::base(path).ok()?;
-    let commits = [revision, "HEAD"].into_iter().filter_map(|name| git::commit(&folder, name));
+    let commits =
+        [&version.revision, "HEAD"].into_iter().filter_map(|name| git::commit(&folder, name));
     let mut commits: Vec<String> = commits.collect();
     commits.dedup();
     commits.into_iter().find_map(|commit| {
@@ -126,7 +124,7 @@ fn compile(path: &Path, options: Options) -> Option<Traced> {
 }
 
 /// Whether two versions differ only in their number and provenance.
-pub fn is_same(a: &Contents, b: &Contents) -> bool {
+fn is_same(a: &Contents, b: &Contents) -> bool {
     let [code, other_code] = [a, b].map(|one| one.fragments.iter().map(|code| code.digest));
     let images = Image::open(&a.image[..]).ok().zip(Image::open(&b.image[..]).ok());
     (&a.schema, &a.params, &a.tables, &a.timers) == (&b.schema, &b.params, &b.tables, &b.timers)

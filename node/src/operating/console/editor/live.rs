@@ -21,7 +21,7 @@ use super::Editor;
 use crate::operating::kill;
 
 /// A form opens without live values after this time, so that an outage does not stop editing.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of occurrences that a timer's form lists.
 const NEXT_COUNT: usize = 5;
 

@@ -2,11 +2,10 @@
 
 use axum::http::Uri;
 use axum::response::Response;
-use cairn_authoring::eval::{Traced, page};
+use cairn_authoring::eval::page;
 use cairn_authoring::plan;
-use cairn_authoring::plan::checkout::{is_same, traced_sources_of};
+use cairn_authoring::plan::checkout::sources_of;
 use cairn_authoring::version::Version;
-use cairn_client::escape;
 use cairn_console::arguments::Fields;
 use cairn_console::editor::trigger::{Event, Form};
 use cairn_console::editor::{Killed, instant_ms};
@@ -19,11 +18,8 @@ use cairn_sdk::Kills;
 use cairn_types::failure::Failure;
 use cairn_types::query::Query;
 use cairn_types::value::ParamValue;
-use cairn_types::versions::Versions;
 use maud::{Markup, html};
-use tokio::runtime::Handle;
 
-use super::live::TIMEOUT;
 use super::views::Subject;
 use super::{Editor, Shared, field, handle};
 
@@ -67,26 +63,12 @@ impl Editor {
         let form = Form::new(&version.contents, fields);
         Ok(html! {
             @if let Some(event) = form.event(now_ms)? {
-                @let sources = subject.channel.as_ref().and_then(|channel| self.sources(channel, version));
+                @let sources = subject.channel.as_ref().and_then(|_| sources_of(&self.workspace.rules, version, Options::TRACE));
                 // Until the fields have been submitted, they are the next thing to look at.
                 h2 id="answer" tabindex="-1" autofocus[form.is_submitted()] { "Rules on " (event.trigger) }
                 (page::markup(sources.as_ref().unwrap_or(&subject.rules), kills, &request(event, query))?)
             }
             (values(version, kills, query)?)
-        })
-    }
-
-    /// Finds the sources of a channel's version: the saved rules, or else a commit.
-    fn sources(&self, channel: &str, version: &Version) -> Option<Traced> {
-        let saved = self.read().and_then(|sources| self.trace(&sources)).ok();
-        saved.filter(|saved| is_same(&saved.version.contents, &version.contents)).or_else(|| {
-            let client = self.client.with_timeout(TIMEOUT);
-            let path = format!("/v1/versions?channel={}", escape(channel));
-            let known = Handle::current().block_on(client.read::<Versions>(&path));
-            let mut known = known.into_iter().flat_map(|known| known.versions);
-            let published = known.find(|one| one.digest == version.digest);
-            let revision = published.and_then(|one| one.authorship.revision).unwrap_or_default();
-            Some(traced_sources_of(&self.workspace.rules, version, &revision, Options::TRACE)?.1)
         })
     }
 }

@@ -4,7 +4,7 @@ use axum::extract::Form as Sent;
 use axum::http::{StatusCode, Uri};
 use axum::response::{Html, IntoResponse as _, Response};
 use cairn_authoring::draft::Draft;
-use cairn_authoring::plan::checkout::{Checkout, sources_of};
+use cairn_authoring::plan::checkout::{Checkout, commit_of};
 use cairn_authoring::plan::remarks::{self, Fleet};
 use cairn_authoring::plan::reverts::{self, Found, New, Revert};
 use cairn_authoring::plan::served;
@@ -172,7 +172,7 @@ impl Editor {
                         @if let Some(reach) = reach { p class="soft" { (cairn_console::parts::sentence(reach)) } }
                     }
                     @let version = sent.get("version").cloned().unwrap_or_else(|| next_version(published));
-                    @let revision = sent.get("revision").cloned().or_else(|| Some(sources_of(rules, &new, "")?.0));
+                    @let revision = sent.get("revision").cloned().or_else(|| commit_of(rules, &new));
                     (pages::publish_form(&token, &version, &revision.unwrap_or_default(), self.confirmation(baseline).as_deref()))
                 }
             }
