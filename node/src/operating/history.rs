@@ -52,7 +52,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         let (old, new) = (find(&client, &history, old).await?, find(&client, &history, new).await?);
         let (old, new) =
             (Version::download(&client, &old).await?, Version::download(&client, &new).await?);
-        return plan::between(&old, &new, plan::instant(None)?, args.full, format);
+        return plan::between(&name, [&old, &new], plan::instant(None)?, args.full, format);
     }
     let status: Status = client.read("/v1/status").await?;
     if !status.controller {

@@ -130,7 +130,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let (old, new) =
         (Version::download(client, live).await?, Version::download(client, &target).await?);
     let now_ms = plan::instant(None)?;
-    plan::between(&old, &new, now_ms, false, format)?;
+    plan::between(&current.channel, [&old, &new], now_ms, false, format)?;
     let [before, after] =
         [old.evaluator(false)?, new.evaluator(false)?].map(|one| one.running_overrides(now_ms));
     warn_kept(&before, &after, version);

@@ -318,7 +318,7 @@ async fn show_plan(
                 Compiled::download(client, live).await?,
                 Compiled::download(client, target).await?,
             );
-            plan::between(&old, &new, plan::instant(None)?, false, format)?;
+            plan::between(&current.channel, [&old, &new], plan::instant(None)?, false, format)?;
         }
         None if format == Format::Json => {
             output::json(&serde_json::json!({"old": null, "new": target.version}))?

@@ -82,7 +82,7 @@ fn plan_reports_values_odds_and_a_valid_witness() {
     let text = cairn().exits(3, &["plan", &old, &new, "--at", "2026-12-01T00:00:00Z"]);
     for part in [
         "~ param drop_bonus 1.25 → 1.5",
-        "~ loot_table crypt_rare\n    gold_pile 99.45 % → 98.77 %\n    lich_crown 0.5525 % → 1.235 %",
+        "~ loot_table crypt_rare\n    gold_pile: weight 900 → 400\n    lich_crown 0.5525 % → 1.235 %\n    gold_pile 99.45 % → 98.77 %",
         "~ condition veteran\n    when trigger.level >= 10 && trigger.zone == \"crypt\" → trigger.level >= 12 && trigger.zone == \"crypt\"",
         "decides differently on boss_kill with level = 10, zone = \"crypt\", party = 1, seed 0",
         "through condition.veteran",

@@ -92,7 +92,7 @@ fn plan_reports_every_change_of_targeting() {
         ("control = 1, generous = 1", "generous = 1, control = 1", "100 % of the players who stay"),
         ("share = 0.2\n", "share = 0.2\nid = \"again\"\n", "16 % of all players join, 16 % leave"),
         ("early", "pioneers", "compared with audience.early, a different `id` reassigns players"),
-        ("T18:00", "T19:00", "→ 2 for audience early from 2027-01-08T18:00:00Z"),
+        ("T18:00", "T19:00", "→ 2 for audience early from 2027-01-08T19:00:00+01:00"),
         ("\"double\"", "\"twice\"", "(variant twice)"),
         ("01-08T18", "01-01T18", "override #1 starts in 17 h 0 min"),
         ("2027-01-08T18", "2026-01-08T18", "override #1 already started 357 days 7 h ago"),

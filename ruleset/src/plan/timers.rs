@@ -48,6 +48,9 @@ pub(super) fn word_once(versions: [&Contents; 2], change: &mut Change, at_ms: i6
         return;
     }
     let is_all = [0, 1].iter().all(|side| timers[*side].is_some() == periods[*side].is_some());
+    if !is_all && change.details.iter().all(|one| one.what != "next") {
+        return;
+    }
     let replaced = ["schedule", "duration", "exceptions", "until", "next"];
     change.details.retain(|one| !is_all || !replaced.contains(&one.what.as_str()));
     let [old, new] =

@@ -18,6 +18,7 @@ use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_client::compare::Downloads;
+use cairn_console::changes::changes;
 use cairn_ruleset::plan::review::Review;
 use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, Odds};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
@@ -33,7 +34,7 @@ use serde::{Serialize, Serializer};
 use self::checkout::Checkout;
 use self::remarks::Fleet;
 use self::reverts::{Found, New, Revert};
-use super::version::{UNPUBLISHED, Version};
+use super::version::Version;
 use crate::diagnostics;
 
 const EXAMPLES: &str = "Examples:
@@ -185,20 +186,20 @@ async fn rollout_groups(
 
 /// Prints the changes from `old` to `new`. Timers are compared from `at_ms` on.
 pub fn between(
-    old: &Version,
-    new: &Version,
+    channel: &str,
+    [old, new]: [&Version; 2],
     at_ms: i64,
     full: bool,
     format: Format,
 ) -> Result<Exit, Failure> {
-    let for_more = format!("`{}`", history_command([old, new]));
+    let for_more =
+        format!("`{}`", history_command(channel, [&old.contents.version, &new.contents.version]));
     print((old, &[]), (new, None, &for_more), &Fleet::default(), at_ms, (full, None, &[]), format)
 }
 
 /// The command that shows every difference between two published versions.
-fn history_command(versions: [&Version; 2]) -> String {
-    let [old, new] = versions.map(|one| &one.contents.version);
-    sanitize(&format!("cairn history {old} {new} --full")).into_owned()
+pub fn history_command(channel: &str, [old, new]: [&str; 2]) -> String {
+    sanitize(&format!("cairn history {old} {new} --full --channel {channel}")).into_owned()
 }
 
 /// The plan for the hosts that have `old`.
@@ -326,30 +327,23 @@ pub fn quick_compare<'a>(old: &'a Version, new: &'a Version) -> Result<Compariso
 pub fn markup(old: &Version, new: &Version, rules: Option<&Path>) -> Result<Markup, Failure> {
     let at_ms = instant(None)?;
     let compiled = compare(old, new, at_ms)?;
-    Ok(in_words(&compiled, [old, new], rules, at_ms, |it| render(it, [old, new])))
+    Ok(in_words(&compiled, [old, new], rules, at_ms, |it| changes(it, "cairn plan --full")))
 }
 
-/// Like [`markup`], but looks for no sources.
+/// Like [`markup`], but looks for no sources. `for_more` is the command that shows everything.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn whole_markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
-    Ok(render(&review(&compare(old, new, instant(None)?)?, [old, new]), [old, new]))
+pub fn whole_markup(old: &Version, new: &Version, for_more: &str) -> Result<Markup, Failure> {
+    Ok(changes(&review(&compare(old, new, instant(None)?)?, [old, new]), for_more))
 }
 
 /// Like [`whole_markup`], but leaves out what is slow: rare inputs and expensive odds.
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn quick_markup(old: &Version, new: &Version) -> Result<Markup, Failure> {
-    Ok(render(&review(&quick_compare(old, new)?, [old, new]), [old, new]))
-}
-
-fn render(review: &Review<'_>, versions: [&Version; 2]) -> Markup {
-    let is_published = versions.iter().all(|one| one.contents.version != UNPUBLISHED);
-    let for_more =
-        if is_published { history_command(versions) } else { "cairn plan --full".to_owned() };
-    cairn_console::changes::changes(review, &for_more)
+pub fn quick_markup(old: &Version, new: &Version, for_more: &str) -> Result<Markup, Failure> {
+    Ok(changes(&review(&quick_compare(old, new)?, [old, new]), for_more))
 }
 
 /// Shows the comparison with the sources that Git has, and otherwise the `compiled` one. The two always agree

@@ -29,9 +29,6 @@ use hyper::Method;
 use super::compile::Compilation;
 use super::local;
 
-/// The number of a version that was compiled for inspection.
-pub(crate) const UNPUBLISHED: &str = "0.0.0";
-
 pub struct Version {
     /// The display name.
     pub label: String,
@@ -67,9 +64,8 @@ impl Version {
     /// Like [`Version::open`], for rules that are already compiled. The label is empty.
     pub fn compiled(path: &Path, compiled: Compilation) -> Result<Version, Failure> {
         let (outline, times) = (compiled.outline.clone(), entered_times(&compiled.sources));
-        let (program, built) = compiled
-            .bundle(UNPUBLISHED, "")
-            .map_err(|error| local::compile_failure(path, &error))?;
+        let (program, built) =
+            compiled.bundle("0.0.0", "").map_err(|error| local::compile_failure(path, &error))?;
         let digest = digest(&built.manifest);
         let contents =
             Contents::of_sources(program, outline, &built).map_err(|e| invalid_image(&e))?;

@@ -1,6 +1,6 @@
 //! Renders the differences between two versions in the terms of the rule source. No I/O.
 
-use cairn_ruleset::plan::review::{Review, Reviewed};
+use cairn_ruleset::plan::review::{EDITS_SHOWN, Review, Reviewed};
 use cairn_ruleset::plan::{
     Action, Change, ContentChange, Decision, Detail, Excerpt, Extent, Kind, Witness,
 };
@@ -9,9 +9,8 @@ use maud::{Markup, PreEscaped, html};
 
 use crate::schedule::words;
 
-/// The changes of each sort, and the edits and consequences of one change, that are not folded.
+/// The changes of each sort, and the consequences of one change, that are not folded.
 const CHANGES_SHOWN: usize = 100;
-const EDITS_SHOWN: usize = 30;
 const EFFECTS_SHOWN: usize = 8;
 /// Maximum number of folded cells and lines of all tables and files. The page names a command for the rest.
 const FOLDED_MAX: usize = 10_000;

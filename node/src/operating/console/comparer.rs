@@ -59,12 +59,16 @@ impl Comparer {
         limits: Limits,
     ) -> Markup {
         let start = Instant::now();
+        let compare = async |pair: &Pair, markup: fn(&Version, &Version, &str) -> _| {
+            let for_more = plan::history_command(channel, [old, new]);
+            run(pair, move |[old, new]| markup(old, new, &for_more)).await
+        };
         let mut partial = None;
         let edits = timeout_at(start + limits.edits_timeout, async {
             let Some(pair) = self.download(channel, [old, new], limits).await? else {
                 return Ok(None);
             };
-            partial = Some(run(&pair, |[old, new]| plan::quick_markup(old, new)).await?);
+            partial = Some(compare(&pair, plan::quick_markup).await?);
             let rules = self.rules.clone();
             let found = run(&pair, move |pair| {
                 Ok(pair
@@ -74,13 +78,13 @@ impl Comparer {
             let found = found.await?;
             let pair = [0, 1].map(|side| found[side].as_ref().unwrap_or(&pair[side]).clone());
             if found.iter().any(Option::is_some) {
-                partial = Some(run(&pair, |[old, new]| plan::quick_markup(old, new)).await?);
+                partial = Some(compare(&pair, plan::quick_markup).await?);
             }
             Ok(Some(pair))
         });
         let whole = match edits.await {
             Ok(Ok(Some(pair))) => {
-                let whole = run(&pair, |[old, new]| plan::whole_markup(old, new));
+                let whole = compare(&pair, plan::whole_markup);
                 timeout_at(start + limits.timeout, whole).await.map(|done| done.map(Some))
             }
             other => other.map(|done| done.map(|_| None)),

@@ -378,20 +378,27 @@ async fn unreleased(
         Ok(found) => found,
         Err(failure) => return error_page(&failure, ""),
     };
-    let mut reviews = Vec::new();
     let rollout = served::rollout_notice(&current);
-    for one in versions.iter().take(REVIEWS_MAX).filter(|_| current.version.is_some()) {
-        let new = &one.version.version;
-        let (changes, preview) = tokio::join!(
-            console.render_served(&current, new, APPROVAL),
-            console.render_preview(&current, new)
-        );
-        let changes = html! {
+    let reviewed = versions.iter().take(REVIEWS_MAX).filter(|_| current.version.is_some());
+    let changes =
+        reviewed.clone().map(|one| console.render_served(&current, &one.version.version, APPROVAL));
+    let changes = futures::future::join_all(changes);
+    // Each preview makes the nodes download a version.
+    let previews = async {
+        let mut all = Vec::new();
+        for one in reviewed {
+            all.push(console.render_preview(&current, &one.version.version).await);
+        }
+        all
+    };
+    let (changes, previews) = tokio::join!(changes, previews);
+    let changes = changes.into_iter().map(|changes| {
+        html! {
             @if let Some(notice) = &rollout { p class="notice look" { "Warning: " (notice) } }
             (changes.unwrap_or_default())
-        };
-        reviews.push((changes, preview));
-    }
+        }
+    });
+    let reviews: Vec<_> = changes.zip(previews).collect();
     let body = cairn_console::pending::page(&current, &versions, &reviews, wall_ms());
     Html(subpage("Unreleased versions – Cairn", "", false, &body)).into_response()
 }

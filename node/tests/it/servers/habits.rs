@@ -126,8 +126,8 @@ fn a_rollout_says_what_it_will_do_and_that_it_continues() {
             .contains("10% adds no node after 50%")
     );
     cli.exits(7, "rollout 1.1.0 --plan --from 0.9.0");
-    let steps = Vec::from_iter((1..100).map(|share| format!("{share}%"))).join(",");
-    let refused = cli.stderr(2, &format!("rollout 1.1.0 --plan --steps {steps}"));
+    let many = Vec::from_iter((1..100).map(|share| format!("{share}%"))).join(",");
+    let refused = cli.stderr(2, &format!("rollout 1.1.0 --plan --steps {many}"));
     assert!(refused.contains("the rollout has 100 steps, limit 16"), "{refused}");
     assert_eq!(cli.json("history")["generations"].as_array().unwrap().len(), 1);
 

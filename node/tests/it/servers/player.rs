@@ -100,8 +100,8 @@ fn each_rule_has_the_condition_that_decided_it() {
         let context = r#"{"level":1,"zone":"crypt","took":"0s","first":false}"#;
         let fired = cli.ok(&["eval", "jackpot", "--context", context, "--seed", &seed.to_string()]);
         let expected = match fired.contains("fired: jackpot") {
-            true => ["jackpot fires buff: lasts = 3m", "this seed wins a chance of 25 %"],
-            false => ["jackpot unlucky", "this seed loses a chance of 25 %"],
+            true => ["jackpot fires buff: lasts = 3m", "this seed hits its chance of 25 %"],
+            false => ["jackpot unlucky", "this seed misses its chance of 25 %"],
         };
         contains(&kill(&browser, &format!("trigger.zone=crypt&seed={seed}")), &expected);
         wins += usize::from(fired.contains("fired: jackpot"));
@@ -160,4 +160,17 @@ fn the_live_version_is_explained_only_by_its_own_sources() {
     let bare = kill(&browser, "trigger.level=20");
     contains(&bare, &["Only outcomes are shown", "fires loot: coin ×1", "coin 100 %"]);
     assert!(!bare.contains("trigger.level >="), "{bare}");
+}
+
+#[test]
+fn a_rule_is_unlucky_only_if_another_seed_would_fire_it() {
+    let _slot = slot::take();
+    let either = "(trigger.first || chance(0.000001)) && trigger.level > 5";
+    let rules = RULES.replace("condition.veteran && trigger.took <= param.limit", either);
+    let home = folder(&[(FILE, &rules)]);
+    let (_server, cli) = release(home.path(), "");
+    let console = cli.spawn("console --port 0 --rules rules");
+    let browser = Browser::open(&console);
+    contains(&kill(&browser, "trigger.level=6"), &["unlucky", "Chances in chest"]);
+    assert!(!kill(&browser, "trigger.level=5").contains("unlucky"));
 }

@@ -13,6 +13,9 @@ use super::{Action, Change, Comparison, Detail, Kind, Machine, Version, loot, od
 use crate::contents::short_instant;
 use crate::value::instant_text;
 
+/// The number of one item's edits that a view shows at once.
+pub const EDITS_SHOWN: usize = 30;
+
 /// The instants in a version's sources, as their author wrote them.
 pub type EnteredTimes = BTreeMap<i64, String>;
 
@@ -60,16 +63,19 @@ impl<'a> Review<'a> {
                 (a.change.kind, &a.change.name).cmp(&(b.change.kind, &b.change.name))
             });
         }
+        let times = times.into_iter().flat_map(EnteredTimes::clone).collect();
         for Reviewed { change, effects } in &mut all {
             match change.kind {
                 Kind::LootTable => {
                     *effects = loot::split_effects([old, new], change);
-                    rank::largest_first(&mut change.details);
+                    change.details = rank::edits(std::mem::take(&mut change.details), EDITS_SHOWN);
                     rank::largest_first(effects);
                     effects.sort_by_key(|one| one.what.starts_with(odds::NOT_COMPARED));
                 }
                 Kind::Timer => timers::word_once([old, new], change, at_ms),
-                Kind::Parameter => change.details.iter_mut().for_each(|one| as_entered(one, times)),
+                Kind::Parameter => {
+                    change.details.iter_mut().for_each(|one| as_entered(one, &times))
+                }
                 _ => {}
             }
         }
@@ -84,10 +90,16 @@ impl<'a> Review<'a> {
     }
 }
 
-/// Replaces times in UTC by the text from which they were compiled.
-fn as_entered(detail: &mut Detail, times: [&EnteredTimes; 2]) {
-    for (text, times) in [&mut detail.old, &mut detail.new].into_iter().zip(times) {
-        let Some(text) = text.as_mut().filter(|text| text.contains('Z')) else { continue };
+/// Replaces times in UTC by the text from which they were compiled. Both sides get the same text, so that an
+/// unchanged time does not look edited.
+fn as_entered(detail: &mut Detail, times: &EnteredTimes) {
+    for text in detail
+        .old
+        .iter_mut()
+        .chain(&mut detail.new)
+        .chain([&mut detail.what])
+        .filter(|text| text.contains('Z'))
+    {
         for (ms, entered) in times {
             *text = text.replace(&instant_text(*ms), entered).replace(&short_instant(*ms), entered);
         }

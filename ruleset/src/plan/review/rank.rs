@@ -19,6 +19,21 @@ pub(super) fn largest_first(details: &mut [Detail]) {
     details.sort_by(|a, b| size(b).total_cmp(&size(a)));
 }
 
+/// Orders a loot table's edits so that the first `count` include changed, removed and added entries.
+pub(super) fn edits(details: Vec<Detail>, count: usize) -> Vec<Detail> {
+    let mut lists = vec![Vec::new(); 4];
+    for one in details {
+        let at = match (&one.old, &one.new) {
+            (None, Some(_)) => 3,
+            (Some(_), None) => 2,
+            _ => usize::from(!one.what.ends_with(": weight")),
+        };
+        lists[at].push(one);
+    }
+    largest_first(&mut lists[0]);
+    share(lists, count)
+}
+
 /// Joins the lists so that each has an equal share of the first `count` items: a thousand added rows must not
 /// displace one changed price. Those items stay grouped.
 pub(in crate::plan) fn share<T>(mut lists: Vec<Vec<T>>, count: usize) -> Vec<T> {

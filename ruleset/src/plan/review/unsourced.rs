@@ -14,7 +14,7 @@ use crate::plan::symbolic::words::{Term, WHEN};
 use crate::plan::symbolic::{Expressions, Place};
 use crate::plan::{Action, Change, Detail, Kind, Version, join_by_name};
 
-const MISSING: &str = "the source is missing, so parts of it (…) cannot be shown";
+const MISSING: &str = "the source is missing: neither its revision nor HEAD compiles to this version, so parts (…) cannot be shown";
 
 /// A rule or a loot condition in one version.
 struct Found {

@@ -1,10 +1,10 @@
 //! What every rule of a trigger does with one request, and why.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_ruleset::explain::Explained;
 use cairn_ruleset::ir::{Expr, On};
-use cairn_ruleset::lang::{Owner, Part, Source, Span};
+use cairn_ruleset::lang::{Owner, Part, Shape, Source, Span};
 use cairn_ruleset::sim::plot::percent;
 use cairn_runtime::live::{Eligible, EvalError, EvalRequest, Live, Outcome};
 use cairn_types::failure::Failure;
@@ -28,7 +28,6 @@ pub(super) struct Reason {
     /// A phrase with its source text in backticks.
     pub(super) text: String,
     pub(super) location: Location,
-    is_draw: bool,
 }
 
 pub(super) struct Verdict<'a> {
@@ -62,9 +61,9 @@ impl<'a> Verdicts<'a> {
         let fragments = contents.fragments.iter().map(|code| &code.meta);
         let fragments: Vec<_> =
             fragments.filter(|meta| Some(contents.on_name(meta.on)) == request.trigger).collect();
-        let reasons = match fragments.first() {
-            Some(meta) => reasons(traced, live, meta.on, request)?,
-            None => BTreeMap::new(),
+        let Explanations { reasons, possible } = match fragments.first() {
+            Some(meta) => explain(traced, live, meta.on, request)?,
+            None => Explanations::default(),
         };
         let rules = fragments.iter().flat_map(|meta| &meta.rules).map(|meta| {
             let rule = meta.name.as_str();
@@ -72,7 +71,7 @@ impl<'a> Verdicts<'a> {
                 State::Fires
             } else if evaluated.disabled.contains(&rule) {
                 State::Disabled
-            } else if reasons.get(rule).is_some_and(|all| all.iter().all(|one| one.is_draw)) {
+            } else if possible.contains(rule) {
                 State::Unlucky
             } else {
                 State::Idle
@@ -93,13 +92,20 @@ fn invalid(error: &EvalError) -> Failure {
     Failure { hint: error.hint(), ..Failure::usage(error.to_string()) }
 }
 
-fn reasons(
+#[derive(Default)]
+struct Explanations {
+    reasons: BTreeMap<String, Vec<Reason>>,
+    /// The names whose condition holds with some seed.
+    possible: BTreeSet<String>,
+}
+
+fn explain(
     traced: &Traced,
     live: &Live,
     on: On,
     request: &EvalRequest,
-) -> Result<BTreeMap<String, Vec<Reason>>, Failure> {
-    let mut found = BTreeMap::new();
+) -> Result<Explanations, Failure> {
+    let mut found = Explanations::default();
     let (Some((sources, trace)), Some(written)) = (&traced.trace, &traced.version.contents.source)
     else {
         return Ok(found);
@@ -115,7 +121,10 @@ fn reasons(
         };
         let explained = explainer.explain(&clause.root)?;
         let deciding = explained.deciding().into_iter();
-        found.insert(name, deciding.map(|part| reason(sources, &clause.root, part)).collect());
+        found.possible.extend(can_be(true, &clause.root, &explained).then(|| name.clone()));
+        found
+            .reasons
+            .insert(name, deciding.map(|part| reason(sources, &clause.root, part)).collect());
     }
     Ok(found)
 }
@@ -125,17 +134,35 @@ fn reason(sources: &[Source], root: &Part, part: &Explained) -> Reason {
     let chance = chance.and_then(|operand| operand.value.parse::<f64>().ok());
     let text = match chance {
         Some(chance) => format!(
-            "`{}` is {}: this seed {} a chance of {}",
+            "`{}` is {}: this seed {} its chance of {}",
             excerpt(sources, part.span),
             part.value,
-            if part.raw == 0 { "loses" } else { "wins" },
+            if part.raw == 0 { "misses" } else { "hits" },
             percent(chance)
         ),
         None => describe(sources, part, |text| format!("`{text}`")),
     };
-    // No other seed changes a certain result.
-    let is_draw = chance.is_some_and(|chance| 0.0 < chance && chance < 1.0);
-    Reason { text, location: Location::of(sources, part.span), is_draw }
+    Reason { text, location: Location::of(sources, part.span) }
+}
+
+/// Whether some results of its calls of `chance` give a condition the value `wanted`.
+fn can_be(wanted: bool, part: &Part, explained: &Explained) -> bool {
+    let mut operands = part.parts.iter().zip(&explained.parts);
+    match (&part.shape, wanted) {
+        _ if (explained.raw != 0) == wanted => true,
+        (Shape::And, true) | (Shape::Or, false) => operands.all(|(a, b)| can_be(wanted, a, b)),
+        (Shape::And | Shape::Or | Shape::Condition, _) => {
+            operands.any(|(a, b)| can_be(wanted, a, b))
+        }
+        (Shape::Not, _) => operands.any(|(a, b)| can_be(!wanted, a, b)),
+        (Shape::Choice, _) => operands.skip(1).any(|(a, b)| b.decides && can_be(wanted, a, b)),
+        (Shape::Other, _) => {
+            let is_uncertain =
+                |p: &Explained| p.value.parse().is_ok_and(|p: f64| 0.0 < p && p < 1.0);
+            matches!(part.ir, Expr::Chance { .. })
+                && explained.parts.first().is_some_and(is_uncertain)
+        }
+    }
 }
 
 /// Whether the subexpression at `span` is a call of `chance`.

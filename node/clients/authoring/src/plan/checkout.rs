@@ -50,9 +50,8 @@ pub fn with_sources(rules: Option<&Path>, version: &Version) -> Option<Version> 
     version.contents.source.is_none().then_some(())?;
     let folders =
         rules.map_or_else(|| folders_of(&version.contents.ruleset), |path| vec![path.into()]);
-    let mut found =
+    let found =
         folders.iter().find_map(|path| sources_of(path, version, Options::default()))?.version;
-    found.contents.version.clone_from(&version.contents.version);
     Some(Version { label: version.label.clone(), ..found })
 }
 

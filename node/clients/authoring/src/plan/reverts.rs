@@ -53,6 +53,13 @@ pub struct Revert {
     reason: Option<String>,
 }
 
+impl Revert {
+    /// Whether the whole declaration goes.
+    pub fn removes_declaration(&self) -> bool {
+        self.new.is_none() && self.part.is_empty() && self.field.is_none()
+    }
+}
+
 impl fmt::Display for Revert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, format!("{} {}", self.name, self.part).trim_end())?;

@@ -10,9 +10,9 @@ enum "zone" { values = ["meadow", "crypt"] }
 trigger "kill" { fields = { level = int(1, 100), zone = zone, took = duration("0s", "2h") } }
 param "bonus" {;type = int(0, 999);default = <12|120>;}
 loot_table "chest" {
+  <|entry "orb" { weight = 22 }>
   JUNK
   entry "crown" { weight = <4|400> }
-  <|entry "orb" { weight = 22 }>
   entry "key" {;weight = 5;when = trigger.level GE <90|9>;}
   entry "gem" {;weight = 7;count = <1|3>;}
   pity "gem" { after = 20 }
@@ -30,8 +30,8 @@ ROWS
 /// For each edit of [`RULES`], its name and its new value.
 const EDITS: [(&str, &str); 11] = [
     ("bonus", "→ 120"),
-    ("crown", "weight 4 → 400"),
     ("orb", "added: weight 22"),
+    ("crown", "weight 4 → 400"),
     ("chest.key", "→ trigger.level >= 9"),
     ("gem count", "→ 3"),
     ("drop", "chance(0.0037) → chance(0.37)"),
@@ -44,14 +44,16 @@ const EDITS: [(&str, &str); 11] = [
 /// What stands for the one edit that has no words without its source.
 const SAMPLED: &str = "points is 2 to 200, 10";
 
-/// Returns the version with its sources, and as it is published. `raise` is added to 200 other prices.
-fn versions(rules: &str, edits: &[bool], raise: usize) -> [Version; 2] {
+/// Returns the version with its sources, and as it is published. `noise` changes 200 other prices, and the
+/// weights (1) or the names (2) of 40 other entries.
+fn versions(rules: &str, edits: &[bool], noise: usize) -> [Version; 2] {
     let parts = rules.split(['<', '>']).enumerate().map(|(at, part)| match part.split_once('|') {
         Some((old, new)) if at % 2 == 1 => [old, new][usize::from(edits[at / 2])],
         _ => part,
     });
-    let junk = (0..40).map(|number| format!("entry \"junk{number}\" {{ weight = 1000 }};"));
-    let rows = (0..200).map(|number| format!("{number},{}", 100 + raise));
+    let (name, weight) = [("junk", 1000), ("junk", 1100), ("trash", 1000)][noise];
+    let junk = (0..40).map(|number| format!("entry \"{name}{number}\" {{ weight = {weight} }};"));
+    let rows = (0..200).map(|number| format!("{number},{}", 100 + noise));
     let text = String::from_iter(parts).replace("JUNK", &String::from_iter(junk));
     let text = text.replace("ROWS", &Vec::from_iter(rows).join(";"));
     let text = text.replace(';', "\n").replace("GE", ">=");
@@ -73,7 +75,7 @@ fn views(old: &Version, new: &Version) -> [String; 2] {
         text::Text { out: &mut out, extent: Extent::Brief, colour: false, for_more: "--full" };
     text.review(&review).unwrap();
     let (mut visible, mut depth) = (String::new(), 0);
-    for part in render(&review, [old, new]).into_string().split('<').skip(1) {
+    for part in changes(&review, "").into_string().split('<').skip(1) {
         let (tag, text) = part.split_once('>').unwrap();
         depth += i32::from(tag.starts_with("details")) - i32::from(tag == "/details");
         if depth == 0 {
@@ -105,10 +107,10 @@ proptest! {
     #[test]
     fn every_edit_is_visible_with_its_new_value(
         edits: [bool; EDITS.len()],
-        raise in 0..2_usize,
+        noise in 0..3_usize,
         lacks_sources: [bool; 2],
     ) {
-        let (old, new) = (versions(RULES, &[false; EDITS.len()], 0), versions(RULES, &edits, raise));
+        let (old, new) = (versions(RULES, &[false; EDITS.len()], 0), versions(RULES, &edits, noise));
         let [old_at, new_at] = lacks_sources.map(usize::from);
         for view in views(&old[old_at], &new[new_at]) {
             for ((name, value), is_edited) in EDITS.into_iter().zip(edits) {
@@ -124,7 +126,7 @@ proptest! {
 fn the_edit_is_followed_by_its_largest_consequence() {
     let mut edits = [false; EDITS.len()];
     let [old, _] = versions(RULES, &edits, 0);
-    edits[1] = true;
+    edits[2] = true;
     let [new, _] = versions(RULES, &edits, 0);
     let [text, _] = views(&old, &new);
     let lines: Vec<_> = text.lines().map(str::trim).collect();
@@ -134,7 +136,7 @@ fn the_edit_is_followed_by_its_largest_consequence() {
         &text,
         &["more (--full shows them)\n~ loot_table hoard\n    through loot_table chest"],
     );
-    let page = whole_markup(&old, &new).unwrap().into_string();
+    let page = whole_markup(&old, &new, "").unwrap().into_string();
     assert!((0..40).all(|number| page.contains(&format!("junk{number} per draw"))), "{page}");
 }
 
@@ -173,6 +175,8 @@ fn times_appear_as_they_were_entered() {
     let param = r#"param "p" {;type = int(0, 9);default = 1;<|override {;from = "2098-01-08T18:00:00+01:00";value = 2;}>;}"#;
     contains(&plan(param, [false, true]), &["2 from 2098-01-08T18:00:00+01:00"]);
     contains(&plan(param, [false; 2]), &["2 from 2098-01-08T17:00:00Z"]);
+    let edited = param.replace("<|", "").replace("2;}>", "<2|3>;}");
+    assert_eq!(plan(&edited, [false, true]).matches("T18:00:00+01:00").count(), 2);
 }
 
 #[test]

@@ -2,13 +2,12 @@
 
 use std::io::{self, Write};
 
-use cairn_ruleset::plan::review::{Review, Reviewed};
+use cairn_ruleset::plan::review::{EDITS_SHOWN, Review, Reviewed};
 use cairn_ruleset::plan::{Action, ContentChange, Decision, Detail, Extent};
 use cairn_types::text::sanitize;
 
-/// Display limits without `--full`: changes of each sort, and the edits and consequences of one change.
+/// Display limits without `--full`: changes of each sort, and the consequences of one change.
 const CHANGE_COUNT_SHOWN: usize = 50;
-const EDIT_COUNT_SHOWN: usize = 30;
 const EFFECT_COUNT_SHOWN: usize = 12;
 
 pub(super) struct Text<'a, W> {
@@ -42,8 +41,7 @@ impl<W: Write> Text<'_, W> {
         let (kind, name) = change.title();
         self.head(change.action, kind, name)?;
         let mut more = 0;
-        for (details, brief) in [(&change.details, EDIT_COUNT_SHOWN), (effects, EFFECT_COUNT_SHOWN)]
-        {
+        for (details, brief) in [(&change.details, EDITS_SHOWN), (effects, EFFECT_COUNT_SHOWN)] {
             let shown = self.limit(brief);
             for detail in details.iter().take(shown) {
                 self.detail(&self.extent.detail(detail), change.action, "")?;

@@ -43,6 +43,13 @@ impl<'a> Dependent<'a> {
         names.filter(|name| !["value", "variant", self.attribute].contains(name)).collect()
     }
 
+    /// The parameter's later overrides without an arm, which this one hides from its players.
+    pub(super) fn hidden(&self) -> impl Iterator<Item = Block<'a>> {
+        let start = self.block.raw.inside.start;
+        let later = self.param.children("override").filter(move |one| one.raw.inside.start > start);
+        later.filter(|one| one.get("arm").is_none())
+    }
+
     /// Renders the parameter, the value and the other conditions.
     pub(super) fn markup(&self) -> Markup {
         html! {

@@ -299,6 +299,7 @@ fn event_overrides(form: &Form<'_>, is_active: bool) -> Markup {
             ul id="overrides" { @for one in &overrides { li { (one.markup()) } } }
         }
         @if !is_active { p { a class="button" href=(format!("/edit/cancel/{}", escape(&form.block.raw.label))) { "Cancel this event…" } } }
+        @else { p class="soft" { "An active event cannot be cancelled. To end it early, change its Until." } }
     }
 }
 

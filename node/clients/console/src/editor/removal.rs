@@ -203,6 +203,9 @@ impl Removal<'_> {
                         @if !one.conditions().is_empty() { ", still as an override with these conditions" }
                         @else if one.block.get("value") == one.param.get("default") { ", which is the default" }
                         @else { ", as the default instead of " (summary(one.param).trim()) }
+                        @for later in one.hidden().filter(|_| one.conditions().is_empty()) {
+                            ". " strong { "Unlike in this arm," } " this override then wins over it: " (summary(later).trim())
+                        }
                     } }
                 } }
                 p { (choice("", html! { "The present defaults" })) }

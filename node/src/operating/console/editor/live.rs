@@ -99,10 +99,11 @@ impl Editor {
     }
 
     /// Returns what the channel's kill switches disable in a version.
-    pub(super) fn killed(&self, contents: &Contents) -> Result<Killed, Failure> {
+    /// Unless the version `is_live`, the page must also open beside an agent that hangs.
+    pub(super) fn killed(&self, contents: &Contents, is_live: bool) -> Result<Killed, Failure> {
         let mut killed = Killed::new();
         let Some(channel) = &self.channel else { return Ok(killed) };
-        let client = self.client.with_timeout(TIMEOUT);
+        let client = self.client.with_timeout(if is_live { TIMEOUT } else { TIMEOUT / 5 });
         let known = Handle::current().block_on(kill::read(&client, Some(channel)))?;
         for kill in known.kills.iter().filter(|kill| kill.off) {
             // A fragment's kill switch covers the rules that it has now, and those that it had.
@@ -133,7 +134,7 @@ impl Editor {
                 let hosts = if current.rollout.is_some() { " (canaries only)" } else { "" };
                 context.live = format!("{}{hosts}", live.label);
             }
-            context.killed = self.killed(&saved)?;
+            context.killed = self.killed(&saved, true)?;
             Ok(())
         };
         context.error = fill().err().map(|failure| failure.message);

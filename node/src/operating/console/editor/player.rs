@@ -66,6 +66,7 @@ impl Editor {
                 @let sources = subject.channel.as_ref().and_then(|_| sources_of(&self.workspace.rules, version, Options::TRACE));
                 // Until the fields have been submitted, they are the next thing to look at.
                 h2 id="answer" tabindex="-1" autofocus[form.is_submitted()] { "Rules on " (event.trigger) }
+                @if !form.is_submitted() { p class="notice look" { "This uses the form's initial values. Enter those of the player's event above." } }
                 (page::markup(sources.as_ref().unwrap_or(&subject.rules), kills, &request(event, query))?)
             }
             (values(version, kills, query)?)

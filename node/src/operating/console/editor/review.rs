@@ -216,10 +216,13 @@ impl Editor {
 }
 
 fn reverts_notice(reverts: &[Revert]) -> Markup {
-    let has_form = |one: &&Revert| ["param", "loot_table", "timer", "audience"].contains(&one.kind);
+    let has_form = |one: &&Revert| {
+        ["param", "loot_table", "timer", "audience"].contains(&one.kind)
+            && !one.removes_declaration()
+    };
     html! { section id="reverts" {
         h2 { "This undoes earlier changes" }
-        p { "Unless you meant to restore these values, the checkout may be out of date. Update it, or take over each live value in its form." }
+        p { "If you have ended an experiment, cancelled an event or restored a value, confirm that below. Otherwise the checkout may be out of date. Update it, or take over each live value in its form." }
         ul class="notice act" { @for (index, line) in reverts::lines(reverts).iter().enumerate() { li {
             (line)
             @if let Some(Revert { kind, name, .. }) = reverts.get(index).filter(has_form).filter(|one| one.to_string() == *line) {

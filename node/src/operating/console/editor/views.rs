@@ -63,7 +63,7 @@ impl Editor {
         let more = subject.as_ref().map(more).unwrap_or_default();
         let result = subject.and_then(|subject| {
             // Kill switches outlast releases, so they concern the saved rules too. Those also open in an outage.
-            let (kills, unknown) = match self.killed(&subject.rules.version.contents) {
+            let (kills, unknown) = match self.killed(&subject.rules.version.contents, subject.channel.is_some()) {
                 Ok(kills) => (kills, None),
                 Err(failure) if subject.channel.is_none() => (Killed::new(), Some(failure.message)),
                 Err(failure) => return Err(failure),

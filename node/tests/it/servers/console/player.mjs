@@ -28,7 +28,7 @@ await shows(RULE, /does not fire.*trigger\.level >= 10 is false: trigger\.level 
 await look("no-drop");
 
 await show({ "trigger.level": "20" });
-await shows(RULE, /unlucky.*this seed loses a chance of 6\.25 %/s);
+await shows(RULE, /unlucky.*this seed misses its chance of 6\.25 %/s);
 await shows(".chances", /crypt_rare.*gold_pile.*%.*lich_crown.*trigger\.level >= 40 is false.*cannot drop/s);
 await look("unlucky");
 const lookup = page.url();
