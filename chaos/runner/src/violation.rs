@@ -70,11 +70,11 @@ impl fmt::Display for Finding {
     }
 }
 
-/// A weakness that `docs/guarantees.md` admits.
+/// An exception to the guarantees that the manual admits.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Limit {
     pub name: &'static str,
-    /// The anchor of its section.
+    /// Its page in `docs/` and the anchor of its section, as in `backup.md#limits`.
     pub section: &'static str,
     /// Words by which it is found there.
     pub quote: &'static str,
@@ -92,6 +92,6 @@ impl Limit {
 
 impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "known limit {} (docs/guarantees.md#{})", self.name, self.section)
+        write!(f, "known limit {} (docs/{})", self.name, self.section)
     }
 }

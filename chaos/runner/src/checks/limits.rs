@@ -1,4 +1,4 @@
-//! The known limits: the violations that `docs/guarantees.md` admits.
+//! The known limits: the violations that the manual admits as exceptions to its guarantees.
 //!
 //! The checks report every violation, and only this table can keep one from failing a run. An entry describes
 //! its situation by the games and the faults, in the terms of the guarantees.
@@ -19,10 +19,15 @@ use crate::violation::{Finding, Limit};
 /// The time after a restart in which an agent finds its fleet.
 pub(super) const REJOIN: Duration = Duration::from_secs(8);
 
-const SUCCESS: &str = "exit-code-0-means-that-it-happened";
-const CANARIES: &str = "a-harmful-version-stops-at-its-canaries";
-const DURABLE: &str = "decisions-are-durable";
-const VISIBLE: &str = "problems-are-visible";
+const SUCCESS: &str = "rollouts-reference.md#a-command-succeeds-but-a-game-lacks-the-change";
+const PASSES: &str = "rollouts-reference.md#a-harmful-version-can-pass";
+const FAILS: &str = "rollouts-reference.md#a-step-can-wait-or-a-good-version-can-fail";
+const SILENT: &str = "rollouts-reference.md#silent-canaries";
+const PENDING: &str = "rollouts-reference.md#pending-nodes-and-pinned-games";
+const CRASHED: &str = "rollouts-reference.md#crashed-and-hung-games";
+const DURABLE: &str = "backup.md#limits";
+const GAMES: &str = "monitoring-reference.md#unreported-game-failures";
+const HOSTS: &str = "monitoring-reference.md#unreported-host-failures";
 
 /// A violation, with the facts by which a limit is recognized.
 #[derive(Clone, Copy)]
@@ -45,47 +50,43 @@ type Applies = fn(&Record, Case<'_>) -> bool;
 /// The first entry that applies counts.
 pub(super) static LIMITS: [(Limit, Applies); 14] = [
     (
-        Limit::new("late-harm", CANARIES, "No canary sees harm that begins after the bake time"),
+        Limit::new("late-harm", PASSES, "No canary sees harm that begins after the bake time"),
         |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.is_harm_late()),
     ),
     (
-        Limit::new("jobs", VISIBLE, "Jobs are judged only by their"),
+        Limit::new("jobs", GAMES, "Jobs are judged only by their"),
         |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.has_harmed_only_jobs()),
     ),
     (
         Limit::new(
             "small-sample",
-            CANARIES,
+            PASSES,
             "A version that crashes only some runs can pass by chance",
         ),
         is_small_sample,
     ),
     (
-        Limit::new(
-            "probed-matches",
-            CANARIES,
-            "A probe cannot tell the end of a match from a crash",
-        ),
+        Limit::new("probed-matches", PASSES, "A probe cannot tell the end of a match from a crash"),
         is_probed_match,
     ),
     (
-        Limit::new("young-baseline", CANARIES, "end by a signal, hold a step"),
+        Limit::new("young-baseline", FAILS, "end by a signal, hold a step"),
         |record, case| matches!(case, Case::FalseHold(rollout) if has_young_baseline(record, rollout)),
     ),
     (
-        Limit::new("lost-canary", CANARIES, "The loss of a canary host rolls back"),
+        Limit::new("lost-canary", SILENT, "The loss of a canary host rolls back"),
         |_, case| matches!(case, Case::FalseRollback(rollout) if rollout.truth() == Truth::LostCanary),
     ),
     (
-        Limit::new("past-grace", CANARIES, "a deploy that outlasts `health_grace`"),
+        Limit::new("past-grace", FAILS, "a deploy that outlasts `health_grace`"),
         |_, case| matches!(case, Case::FalseRollback(rollout) if rollout.truth() == Truth::PastGrace),
     ),
     (
-        Limit::new("busy-canary", CANARIES, "More of them hold the step"),
+        Limit::new("busy-canary", PENDING, "More of them hold the step"),
         |_, case| matches!(case, Case::FalseHold(rollout) if rollout.has_busy_canary()),
     ),
     (
-        Limit::new("harmful-baseline", CANARIES, "A server that an earlier version has left down"),
+        Limit::new("harmful-baseline", CRASHED, "A server that an earlier version has left down"),
         |_, case| matches!(case, Case::FalseHold(rollout) | Case::FalseRollback(rollout) if rollout.has_harmful_baseline()),
     ),
     (
@@ -101,14 +102,14 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
         |record, case| matches!(case, Case::Undone(command) | Case::Behind(Some(command), ..) if has_lost_every_copy(record, command)),
     ),
     (
-        Limit::new("silent-pod", VISIBLE, "A sidecar that is cut off looks like a deleted pod"),
+        Limit::new("silent-pod", HOSTS, "A sidecar that is cut off looks like a deleted pod"),
         is_silent_pod,
     ),
     (
-        Limit::new("restarted-agent", VISIBLE, "A restarted agent does not know of games"),
+        Limit::new("restarted-agent", GAMES, "A restarted agent does not know of games"),
         has_ended_before_agent,
     ),
-    (Limit::new("shared-name", VISIBLE, "give it its own `CAIRN_PROGRAM`"), has_shared_name),
+    (Limit::new("shared-name", GAMES, "give it its own `CAIRN_PROGRAM`"), has_shared_name),
 ];
 
 impl Case<'_> {

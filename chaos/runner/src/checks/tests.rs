@@ -131,13 +131,21 @@ fn codes(check: impl FnOnce(&mut Coverage) -> Vec<Finding>) -> String {
 }
 
 #[test]
-fn every_limit_is_in_its_section_of_the_guarantees() {
-    let guarantees = include_str!("../../../../docs/guarantees.md");
+fn every_limit_is_in_its_section_of_the_manual() {
     for (limit, _) in &LIMITS {
-        let mut sections = guarantees.split("\n## ");
-        let section =
-            sections.find(|text| text.to_lowercase().replace(' ', "-").starts_with(limit.section));
-        let words = Vec::from_iter(section.unwrap().split_whitespace());
+        let (page, anchor) = limit.section.split_once('#').unwrap();
+        let text = match page {
+            "backup.md" => include_str!("../../../../docs/backup.md"),
+            "monitoring-reference.md" => include_str!("../../../../docs/monitoring-reference.md"),
+            "rollouts-reference.md" => include_str!("../../../../docs/rollouts-reference.md"),
+            _ => panic!("add the page of {limit:?} to this test"),
+        };
+        let section = text.split("\n##").find(|section| {
+            let heading = section.lines().next().unwrap_or_default().trim_start_matches(['#', ' ']);
+            heading.to_lowercase().replace(',', "").replace(' ', "-") == anchor
+        });
+        let section = section.unwrap_or_else(|| panic!("no such heading: {limit:?}"));
+        let words = Vec::from_iter(section.split_whitespace());
         assert!(words.join(" ").contains(limit.quote), "{limit:?}");
         assert!(
             include_str!("../../../../docs/chaos.md").contains(&format!("| `{}` |", limit.name))
