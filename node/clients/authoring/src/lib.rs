@@ -35,6 +35,7 @@ mod line_endings;
 pub mod local;
 pub mod lsp;
 pub mod plan;
+pub mod player;
 pub mod replace;
 pub mod roll;
 pub mod sarif;

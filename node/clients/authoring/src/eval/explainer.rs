@@ -14,7 +14,7 @@ use cairn_types::failure::Failure;
 use crate::testing::excerpt;
 
 /// The inputs of one evaluation, as the reference interpreter takes them.
-pub(super) struct Explainer<'a> {
+pub(crate) struct Explainer<'a> {
     program: &'a Program,
     meta: FragmentMeta,
     view: ContextView<'a>,
@@ -23,7 +23,7 @@ pub(super) struct Explainer<'a> {
 
 impl<'a> Explainer<'a> {
     /// `live` must be built from `program`. Overrides that its kill switches disable do not apply.
-    pub(super) fn new(
+    pub(crate) fn new(
         (program, live): (&'a Program, &Live),
         (on, context): (On, &'a Context),
         scope: &Scope,
@@ -40,7 +40,7 @@ impl<'a> Explainer<'a> {
         Ok(Explainer { program, meta, view, params })
     }
 
-    pub(super) fn explain(&self, part: &Part) -> Result<Explained, Failure> {
+    pub(crate) fn explain(&self, part: &Part) -> Result<Explained, Failure> {
         explain(self.program, &self.meta, part, &self.view, &self.params)
             .map_err(|fault| Failure::internal(fault.to_string()))
     }
@@ -48,7 +48,7 @@ impl<'a> Explainer<'a> {
 
 /// Words a subexpression's value and operands: `trigger.level >= 10 is false: trigger.level is 7`. `quote` marks up
 /// source text.
-pub(super) fn describe(
+pub(crate) fn describe(
     sources: &[Source],
     part: &Explained,
     quote: impl Fn(String) -> String,

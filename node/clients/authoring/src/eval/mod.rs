@@ -15,13 +15,11 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 
 mod batch;
-mod explainer;
+pub(crate) mod explainer;
 mod explanation;
-pub mod page;
 mod param;
 mod subject;
 mod traced;
-mod verdicts;
 
 pub use traced::Traced;
 

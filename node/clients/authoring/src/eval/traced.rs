@@ -11,7 +11,7 @@ use crate::version::Version;
 pub struct Traced {
     pub version: Version,
     /// Absent for a bundle, without `Options::TRACE`, and if the rule set is too large to trace.
-    pub(super) trace: Option<(Vec<Source>, Trace)>,
+    pub(crate) trace: Option<(Vec<Source>, Trace)>,
 }
 
 impl Traced {

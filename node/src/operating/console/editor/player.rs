@@ -2,9 +2,9 @@
 
 use axum::http::Uri;
 use axum::response::Response;
-use cairn_authoring::eval::page;
 use cairn_authoring::plan;
 use cairn_authoring::plan::checkout::sources_of;
+use cairn_authoring::player;
 use cairn_authoring::version::Version;
 use cairn_console::arguments::Fields;
 use cairn_console::editor::trigger::{Event, Form};
@@ -67,7 +67,7 @@ impl Editor {
                 // Until the fields have been submitted, they are the next thing to look at.
                 h2 id="answer" tabindex="-1" autofocus[form.is_submitted()] { "Rules on " (event.trigger) }
                 @if !form.is_submitted() { p class="notice look" { "This uses the form's initial values. Enter those of the player's event above." } }
-                (page::markup(sources.as_ref().unwrap_or(&subject.rules), kills, &request(event, query))?)
+                (player::markup(sources.as_ref().unwrap_or(&subject.rules), kills, &request(event, query))?)
             }
             (values(version, kills, query)?)
         })

@@ -9,8 +9,8 @@ use cairn_ruleset::sim::plot::percent;
 use cairn_runtime::live::{Eligible, EvalError, EvalRequest, Live, Outcome};
 use cairn_types::failure::Failure;
 
-use super::Traced;
-use super::explainer::{Explainer, describe};
+use crate::eval::Traced;
+use crate::eval::explainer::{Explainer, describe};
 use crate::testing::{Location, excerpt};
 
 /// Ordered as a reader looks for them.

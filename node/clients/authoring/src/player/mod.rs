@@ -1,5 +1,7 @@
 //! The console's explanation of a trigger: its rules, and the chances of their loot.
 
+mod verdicts;
+
 use std::collections::BTreeMap;
 
 use cairn_console::parts::sentence;
@@ -13,8 +15,8 @@ use cairn_types::kills::KillStatus;
 use cairn_types::text::plural;
 use maud::{Markup, html};
 
-use super::verdicts::{Reason, State, Verdict, Verdicts};
-use super::{Traced, join_names};
+use self::verdicts::{Reason, State, Verdict, Verdicts};
+use crate::eval::{Traced, join_names};
 use crate::export::odds::Terms;
 use crate::export::odds::page::pities;
 use crate::version::Version;
