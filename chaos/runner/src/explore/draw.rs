@@ -66,6 +66,10 @@ const DISTURBANCES: [(u32, &str, Target, &[Seconds]); 26] = [
     (1, "cut", Target::AnyHost, &[MEDIUM]),
 ];
 
+/// Any [`ROUND`] successive seeds have these rare disturbances, each at its place. A short search could miss them.
+const REQUIRED: [(u64, &str); 2] = [(7, "reroute"), (17, "forget")];
+const ROUND: u64 = 20;
+
 struct Draw {
     rng: StdRng,
     world: World,
@@ -88,6 +92,17 @@ struct Disturbance {
 #[must_use]
 pub(super) fn draw(seed: u64, has_previous: bool) -> String {
     let mut rng = StdRng::seed_from_u64(seed);
+    let required = REQUIRED.iter().find(|(place, _)| seed % ROUND == *place);
+    let Some((_, action)) = required else { return scenario(seed, has_previous, rng) };
+    loop {
+        let text = scenario(seed, has_previous, StdRng::seed_from_u64(rng.random()));
+        if text.contains(&format!("do = \"{action}\"")) {
+            return text;
+        }
+    }
+}
+
+fn scenario(seed: u64, has_previous: bool, mut rng: StdRng) -> String {
     let world = World::draw(seed, &mut rng);
     let start =
         if world.has_many_matches { rng.pick(&[2, BASELINE_S, BASELINE_S, BASELINE_S]) } else { 2 };
@@ -356,6 +371,14 @@ mod tests {
 
     use super::*;
     use crate::scenario::Scenario;
+
+    #[test]
+    fn twenty_runs_from_any_seed_reroute_and_forget() {
+        for first in (0..120).chain([416_011_447]) {
+            let all = String::from_iter((first..first + 20).map(|seed| draw(seed, false)));
+            assert!(all.contains("\"reroute\"") && all.contains("\"forget\""), "{first}");
+        }
+    }
 
     #[test]
     fn every_seed_gives_one_valid_scenario_and_all_steps_occur() {
