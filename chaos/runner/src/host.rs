@@ -426,5 +426,8 @@ fn remove(path: &Path) -> Result<()> {
 fn inherited_settings() -> Vec<(String, String)> {
     let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
     let all = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
+    // `cairn dev` has its user export these. They lead to another fleet.
+    let all =
+        all.filter(|(name, _)| !["CAIRN_ADDR", "CAIRN_KEYS", "CAIRN_GAMES"].contains(&&**name));
     all.filter(|(name, _)| name.starts_with("CAIRN_") || name == "RUST_LOG").collect()
 }
