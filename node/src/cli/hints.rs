@@ -21,6 +21,8 @@ use Word::{Like, OneOf};
 const UNKNOWN: &str = "";
 /// The command of a hint that applies to all.
 const ANY: &str = "*";
+/// The command of a hint that applies to all that have `--reason`.
+const WITH_REASON: &str = "--reason";
 /// Stands for any name that is no rule.
 const UNKNOWN_RULE: &str = "no rule";
 
@@ -40,6 +42,10 @@ const HINTS: &[(&str, Word, &str)] = &[
     ("config", OneOf(&["get-contexts", "current-context"]), "`cairn context list` shows the contexts"),
     ("rollout", OneOf(&["undo"]), "`cairn rollback --reason TEXT` returns to the previous version"),
     ("rollout", OneOf(&["history"]), "`cairn history` lists the releases"),
+    ("rollout", OneOf(&["latest", "newest"]), "name the version: `cairn pending` lists those that are not released"),
+    ("rollout", OneOf(&["--canary", "--percent"]), "`--steps 10%,100%` stages a rollout, and `--steps label=canary,100%` begins with labelled hosts"),
+    ("eval", Like(is_assignment), "give the trigger's fields as JSON, as in `--context '{\"players\": 4}'`"),
+    ("join", Like(is_directory), "`cairn join FILE` takes the file `cairn.join`, which `cairn setup` wrote"),
     ("rollback", Like(is_version), "`cairn rollback --to {}` returns to that version, and `--from {}` leaves it"),
     ("plan", Like(is_version), "`cairn rollout {} --plan` compares a published version with the live one"),
     ("kill", OneOf(&["list", "ls"]), "`cairn kill`, without a name, lists the kill switches"),
@@ -53,6 +59,7 @@ const HINTS: &[(&str, Word, &str)] = &[
     ("rollback", OneOf(&["--dry-run"]), "`cairn rollback --plan` shows what would change"),
     ("publish", OneOf(&["--dry-run"]), "`cairn plan RULES` shows what would change"),
     (ANY, OneOf(&["--dry-run"]), "`cairn plan`, `cairn rollout --plan` and `cairn rollback --plan` are the dry runs"),
+    (WITH_REASON, OneOf(&["-m", "--message"]), "write `--reason TEXT`"),
     (ANY, OneOf(&["--json"]), "write `-o json`"),
     (ANY, OneOf(&["--context", "--kube-context"]), "`--in NAME` selects a context of `cairn context list`"),
     (ANY, OneOf(&["--namespace", "-n"]), "a deployment is a channel; `cairn channels` lists them"),
@@ -64,6 +71,18 @@ fn is_version(word: &str) -> bool {
     word.contains('.') && word.split('.').take(2).all(|part| part.parse::<u64>().is_ok())
 }
 
+fn is_assignment(word: &str) -> bool {
+    word.contains('=') && !word.starts_with('-')
+}
+
+fn is_directory(word: &str) -> bool {
+    Path::new(word).is_dir()
+}
+
+fn has_flag(command: Option<&Command>, long: &str) -> bool {
+    command.is_some_and(|one| one.get_arguments().any(|arg| arg.get_long() == Some(long)))
+}
+
 fn is_address(word: &str) -> bool {
     word.parse::<IpAddr>().is_ok() || word.parse::<SocketAddr>().is_ok()
 }
@@ -71,7 +90,7 @@ fn is_address(word: &str) -> bool {
 fn find(command: Option<&Command>, word: &str) -> Option<String> {
     let name = command.map_or(UNKNOWN, Command::get_name);
     let found = HINTS.iter().find(|(of, pattern, _)| {
-        [name, ANY].contains(of)
+        ([name, ANY].contains(of) || *of == WITH_REASON && has_flag(command, "reason"))
             && match pattern {
                 OneOf(words) => words.contains(&word),
                 Like(matches) => matches(word),
@@ -113,6 +132,12 @@ pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[Str
         Some(ContextValue::String(word)) => Some(word.as_str()),
         _ => None,
     };
+    let stray = context(ContextKind::InvalidSubcommand).or(context(ContextKind::InvalidArg));
+    if let Some(reason) = stray.and_then(|stray| unquoted_reason(words, stray)) {
+        let message = format!("unexpected argument '{}' found", stray.unwrap_or_default());
+        return Failure::usage(message)
+            .hint(format!("quote a reason of several words: `--reason \"{reason}\"`"));
+    }
     let word = match error.kind() {
         ErrorKind::InvalidSubcommand => context(ContextKind::InvalidSubcommand),
         ErrorKind::UnknownArgument => context(ContextKind::InvalidArg),
@@ -129,9 +154,10 @@ pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[Str
         _ => None,
     };
     let Some(word) = word else { return Failure::usage(text) };
-    let has_rules =
-        command.is_some_and(|one| one.get_arguments().any(|arg| arg.get_long() == Some("rules")));
-    if error.kind() == ErrorKind::UnknownArgument && has_rules && Path::new(word).exists() {
+    if error.kind() == ErrorKind::UnknownArgument
+        && has_flag(command, "rules")
+        && Path::new(word).exists()
+    {
         return Failure::usage(text).hint(format!("write `--rules {word}`"));
     }
     match find(command, word) {
@@ -141,6 +167,14 @@ pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[Str
         Some(hint) => Failure::usage(text.lines().next().unwrap_or(text)).hint(hint),
         None => Failure::usage(text),
     }
+}
+
+/// Returns the words after `--reason`, if the refused word is one of them but not the first.
+fn unquoted_reason(words: &[String], refused: &str) -> Option<String> {
+    let after = words.iter().skip_while(|word| *word != "--reason").skip(1);
+    let reason =
+        Vec::from_iter(after.map(String::as_str).take_while(|word| !word.starts_with('-')));
+    reason.get(1..)?.contains(&refused).then(|| reason.join(" "))
 }
 
 /// Adds a hint to a usage error about the word after the command.

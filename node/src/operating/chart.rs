@@ -84,7 +84,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let found = found.ok_or_else(|| {
         let (version, ruleset) = (&args.version, &versions.ruleset);
         Failure::usage(format!("version `{version}` of {ruleset} was never published"))
-            .hint(format!("publish it first; {}", suggest::hint(version, known())))
+            .hint(suggest::unpublished(version, known()))
     })?;
     let path = args.out.join(format!("{}-{}.tgz", versions.ruleset, found.version));
     let values = chart::Values {

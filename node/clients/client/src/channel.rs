@@ -194,7 +194,7 @@ pub async fn find_described(
         return Err(Failure::usage(format!(
             "version `{requested}` of {ruleset} was never published"
         ))
-        .hint(format!("publish it first; {}", suggest::hint(requested, known))));
+        .hint(suggest::unpublished(requested, known)));
     };
     let (digest, version) = (found.digest, found.version.clone());
     let version = BundleRef { digest, version, envelope_bytes: found.envelope_bytes };

@@ -52,6 +52,15 @@ pub fn hint<'a>(name: &str, known: impl IntoIterator<Item = &'a str> + Clone) ->
     }
 }
 
+/// The hint for a version that is not among the published ones.
+pub fn unpublished<'a>(version: &str, known: impl IntoIterator<Item = &'a str> + Clone) -> String {
+    match version.strip_prefix('v').filter(|bare| known.clone().into_iter().any(|one| one == *bare))
+    {
+        Some(bare) => format!("write `{bare}`, without the `v`"),
+        None => format!("publish it first; {}", hint(version, known)),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

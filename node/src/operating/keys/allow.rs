@@ -35,7 +35,7 @@ pub(super) struct AllowArgs {
     /// Name or ID of the bridge's key, as added with `cairn keys add`
     key: String,
     /// Allowed channel, as RULESET/NAME or RULESET/* (repeatable)
-    #[arg(long, value_name = "CHANNEL", required = true, value_parser = channel)]
+    #[arg(long, value_name = "CHANNEL", required = true, value_delimiter = ',', value_parser = channel)]
     channel: Vec<String>,
     /// Allow only versions signed by the publisher key of this name (repeatable) [default: all publishers]
     #[arg(long, value_name = "NAME")]

@@ -46,7 +46,7 @@ pub(super) struct AddArgs {
     #[arg(long, value_name = "ROLE", required = true, value_parser = role)]
     role: Vec<Role>,
     /// Limit the operator and bridge roles to a channel, as RULESET/NAME or RULESET/* (repeatable)
-    #[arg(long, value_name = "CHANNEL", value_parser = allow::channel)]
+    #[arg(long, value_name = "CHANNEL", value_delimiter = ',', value_parser = allow::channel)]
     channel: Vec<String>,
     /// Limit the publisher role to a rule set (repeatable)
     #[arg(long, value_name = "RULESET", value_parser = ruleset)]

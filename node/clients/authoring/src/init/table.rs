@@ -138,9 +138,10 @@ fn add(
             let cells =
                 declaration.first_row.iter().map(|(name, value)| format!("{name} = {value}"));
             output::line(&format!("first row: {}", Vec::from_iter(cells).join(", ")));
-            output::line(
-                "next: review the types, add ranges and references, and run `cairn check`",
-            );
+            output::line(&format!(
+                "next: review the types, add ranges and references, and run `cairn check {}`",
+                folder.display()
+            ));
         }
     }
     Ok(Exit::Ok)

@@ -226,7 +226,7 @@ fn earlier_version(current: &Channel, live: &BundleRef) -> Result<BundleRef, Fai
             "{} has had only {}: there is no version before it",
             current.channel, live.version
         ))
-        .hint("specify one with --to"),
+        .hint("publish and roll out a fix, or disable a rule with `cairn kill RULE --reason TEXT`"),
     })
 }
 
