@@ -1,5 +1,7 @@
 //! `cairn-chaos`: small scenarios pass on real processes, and fail with a seeded defect.
 
+mod readme;
+
 use std::path::Path;
 use std::process::Output;
 

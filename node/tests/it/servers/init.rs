@@ -29,14 +29,14 @@ fn shell(home: &Path, line: &str) -> Output {
 }
 
 #[test]
-fn readme_commands_work_on_a_new_rule_set() {
+fn documented_commands_work_on_a_new_rule_set() {
     let _slot = slot::take();
     let home = home();
-    let readme = fs::read_to_string("../README.md").unwrap();
-    let lines: Vec<&str> = readme
+    let guide = fs::read_to_string("../docs/install.md").unwrap();
+    let lines: Vec<&str> = guide
         .lines()
-        .filter_map(|line| line.strip_prefix("$ ")?.split('#').next())
-        .filter(|line| line.contains(" my-game"))
+        .filter_map(|line| line.split('#').next())
+        .filter(|line| line.starts_with("cairn ") && line.contains(" my-game"))
         .collect();
     assert!(lines.len() > 4, "{lines:?}");
     for line in lines {

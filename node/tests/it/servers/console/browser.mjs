@@ -103,6 +103,8 @@ export async function look(name) {
 /** Writes the top of the page, for the README. @param {string} path @param {number} height */
 export async function screenshot(path, height = 700) {
   await page.emulateMedia({ colorScheme: "light" });
+  // The channel's banner follows the scroll position.
+  await page.evaluate(() => scrollTo(0, 0));
   await page.screenshot({ path, fullPage: true, clip: { x: 0, y: 0, width: 1280, height } });
 }
 
