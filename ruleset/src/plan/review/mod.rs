@@ -82,9 +82,8 @@ impl<'a> Review<'a> {
         let (affected, edited) = all.into_iter().partition(|Reviewed { change, effects }| {
             let is_through = |one: &Detail| one.old.is_none() && one.what.contains("through ");
             change.action == Action::Changed
-                && change.breaks.is_empty()
                 && change.details.iter().all(|one| one.new.is_none() && is_through(one))
-                && change.details.len() + effects.len() > 0
+                && change.details.len() + effects.len() + change.breaks.len() > 0
         });
         Review { comparison, edited, affected }
     }

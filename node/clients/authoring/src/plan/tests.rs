@@ -195,3 +195,10 @@ fn a_timer_is_called_one_off_only_if_it_fires_once() {
     contains(&text, &["+ timer fair once, from ", "-01-08 18:00 +09:00 until ", ends]);
     assert!(!plan(&timer(year + 2), [false; 2]).contains("once"));
 }
+
+#[test]
+fn a_new_timer_comes_before_those_that_it_moves() {
+    let text = plan(r#"<|timer "z" { every = "1h" }>;timer "a" { every = "2h" }"#, [true; 2]);
+    assert!(text.starts_with("+ timer z\n"), "{text}");
+    contains(&text, &["~ timer a\n    ! breaking"]);
+}
