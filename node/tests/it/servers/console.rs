@@ -1,7 +1,4 @@
 //! Browser tests of `cairn console` on a fleet of 20 nodes, driven by `console/drive.mjs`.
-//!
-//! With `CAIRN_SCREENSHOT` set to the absolute path of `docs/images/console.png`, the test also writes the
-//! README's screenshot.
 
 mod designers;
 mod events;
@@ -110,7 +107,6 @@ fn release_rollback_and_kill_work_by_keyboard_alone() {
         "console": console.id(),
         "files": files,
         "shots": std::env::var("CAIRN_SHOTS").ok(),
-        "screenshot": std::env::var("CAIRN_SCREENSHOT").ok(),
     });
     let drive = fleet.cli.program(node()).env("HOME", home.path()).timeout(10 * TIMEOUT);
     eprintln!("{}", drive.arg(&scripts(home.path())[0]).ok(&[config.to_string()]));

@@ -100,8 +100,8 @@ export async function look(name) {
   await page.setViewportSize({ width: 1280, height: 900 });
 }
 
-/** Writes the top of the page, for the README. @param {string} path @param {number} height */
-export async function screenshot(path, height = 700) {
+/** Writes the top of the page, for the manual. @param {string} path @param {number} height */
+export async function screenshot(path, height) {
   await page.emulateMedia({ colorScheme: "light" });
   // The channel's banner follows the scroll position.
   await page.evaluate(() => scrollTo(0, 0));

@@ -5,12 +5,12 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { createInterface } from "node:readline";
-import { browser, check, look, open, origins, page, says, screenshot, send, tabTo, watch, wrong } from "./browser.mjs";
+import { browser, check, look, open, origins, page, says, send, tabTo, watch, wrong } from "./browser.mjs";
 
 /**
  * What the test says about the fleet that it started.
  * @type {{ cairn: string, url: string, agents: string[], fleet: number, console: number,
- *   files: string[], screenshot: string | null }}
+ *   files: string[] }}
  */
 const given = JSON.parse(process.argv[2] ?? "");
 /** Nodes of the large fleet, its zones, and updates of the page that are measured. */
@@ -149,7 +149,6 @@ await open("Roll out 3.0.0");
 await send("more gold");
 await says(/Canary: 3\.0\.0 on 2 of 20 nodes/);
 await look("canary");
-if (given.screenshot) await screenshot(given.screenshot);
 const signal = JSON.stringify({ ok: false, reason: "players leave", version: "3.0.0" });
 const told = given.agents.map((agent) => fetch(`${agent}/v1/signals`, { method: "POST", body: signal }));
 const taken = (await Promise.all(told)).filter((answer) => answer.ok).length;
