@@ -1,4 +1,6 @@
 //! Recognizes a return to an earlier spec, as by `helm rollback` or a reverted commit, and finds what it undoes.
+//!
+//! A version that the object has never named is an upgrade, whatever its revision number.
 
 use cairn_gossip::BundleRef;
 use cairn_gossip::directive::Kind;

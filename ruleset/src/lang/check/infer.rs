@@ -2,7 +2,8 @@
 //!
 //! A condition is walked again at each use, for the trigger of the rule that uses it. Within one
 //! rule every `chance` and `pick` in the text has one draw number, so a condition that is named
-//! twice has one value.
+//! twice has one value. Draws are numbered from the top, except that an outcome's `count` precedes its
+//! payload, and an expression of strings follows the operand that determines its type.
 
 use std::collections::{BTreeMap, BTreeSet};
 

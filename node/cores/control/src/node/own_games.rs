@@ -1,4 +1,6 @@
 //! This node's games as it stops, and those that it no longer reaches after a restart with other settings.
+//!
+//! The state directory remembers the latter. They are forgotten if it is lost, or if 0.9 runs on it in between.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
