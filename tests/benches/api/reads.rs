@@ -30,9 +30,8 @@ pub(crate) fn run(agents: &[Agent]) -> Result<()> {
     }
     let rival = agents.get(1).map(|rival| format!(" | {} = {:.2}×", rival.name, ratio(2)));
     println!(
-        "figure: parameter reads a second over HTTP | {:.0} | nginx = {:.0} ({:.2}×){} | at least 70 % of nginx",
+        "figure: parameter reads a second over HTTP | {:.0} | nginx = {:.2}×{} | at least 70 % of nginx",
         rate(1),
-        rate(0),
         ratio(0),
         rival.unwrap_or_default(),
     );

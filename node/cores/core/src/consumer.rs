@@ -7,7 +7,8 @@
 //! - whether the consumer has received another event with the same key on another node.
 //!
 //! These waits are bounded. The node tracks each event's wait time across sessions, and on timeout marks the
-//! event as lost in the cursor, so that no node waits for it again. See [`position`].
+//! event as lost in the cursor, so that no node waits for it again. See [`position`]. A cursor carries
+//! the time waited to another agent, but the last 30 s or more must pass at one agent.
 
 mod position;
 mod session;
