@@ -55,7 +55,7 @@ const DOC_ROWS: [(&str, &str); 18] = [
 struct Options {
     /// Numbers of processes
     #[arg(long, value_delimiter = ',', default_value = "50,200,500")]
-    #[arg(value_parser = clap::value_parser!(u16).range(10..=1000))]
+    #[arg(value_parser = clap::value_parser!(u16).range(5..=1000))]
     sizes: Vec<u16>,
     /// Phases after the join and the first release [default: all; pause and restart only at 200]
     #[arg(long, value_delimiter = ',')]
