@@ -111,5 +111,5 @@ func service(ctx context.Context, local *cairn.Rules) {
 	request, response := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
 	handler := local.Middleware(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	scope, scopeAllocations := best(500_000, func() { handler.ServeHTTP(response, request) })
-	fmt.Printf("figure: the request scope in Go | %.2f µs, %.0f allocations | | 1 µs\n", scope/1e3, scopeAllocations)
+	fmt.Printf("figure: the request scope in Go | %.2f µs, %.0f allocations | 1 µs\n", scope/1e3, scopeAllocations)
 }
