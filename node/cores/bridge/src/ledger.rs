@@ -173,11 +173,14 @@ impl Ledger {
         let is_earlier = !is_same && self.specs.iter().any(|one| one.named() == version);
         let is_anew = |version| self.is_rendered_anew(generation, version);
         let is_sync = !is_earlier && is_anew(&request.version) == Some(true);
+        // For an object that a later revision has created, nothing shows what revision 1 named.
+        let is_one_unknown = self.helm_revision_one.is_none() && self.first_helm_revision.is_some();
+        let may_be_rollback = is_rollback && (is_one_unknown || !is_sync);
         let is_rollback = is_rollback && !is_sync;
 
         // An upgrade and its rollback that no bridge saw leave the number as it was. Argo CD always renders 1.
         let has_missed = last.is_some_and(|one| one.generation + 1 < generation);
-        let is_restored = is_rollback || (has_missed && !has_helm_run && revision > Some(1));
+        let is_restored = may_be_rollback || (has_missed && !has_helm_run && revision > Some(1));
         let is_inherited =
             last.is_some_and(|one| is_same && one.after_failure && !one.has_released());
         let after_failure = is_inherited || (is_restored && ready != Some(generation - 1));
@@ -187,8 +190,7 @@ impl Ledger {
             && revision == Some(1)
             && match &self.helm_revision_one {
                 Some(one) => one.version != *named,
-                // For an object that a later revision has created, nothing shows what revision 1 named.
-                None => self.first_helm_revision.is_none() && is_anew(named) == Some(true),
+                None => !is_one_unknown && is_anew(named) == Some(true),
             };
         if restarted || revision == Some(1) && self.helm_revision_one.is_none() {
             self.helm_revision_one =

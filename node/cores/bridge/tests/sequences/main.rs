@@ -173,7 +173,7 @@ fn every_sequence_of_four_steps_has_the_properties() {
 #[test]
 #[ignore = "long: three million sequences"]
 fn every_sequence_of_five_steps_has_the_properties() {
-    check_all(5, 1_500_000, 138);
+    check_all(5, 2_500_000, 204);
 }
 
 #[test]
@@ -223,6 +223,14 @@ fn the_rules_of_0_9_bring_back_what_a_failed_downgrade_has_removed() {
         assert_eq!(world.after_each(&[Edit; 12]).live(), 1, "{steps:?}");
         explore(&world, 2, &mut Coverage::default());
     }
+}
+
+#[test]
+fn a_failed_downgrade_stays_although_the_recreated_object_never_had_revision_1() {
+    let recreated = World::after_all(&[Upgrade(Good), MoveToFlux, Upgrade(Refused), Recreate]);
+    assert_eq!(recreated.after_each(&[GuardedDowngrade, Edit]).live(), 1);
+    // A new version in revision 1 is still an upgrade.
+    assert_eq!(recreated.after_each(&[MoveToArgo, Upgrade(Good)]).live(), 7);
 }
 
 #[test]

@@ -154,8 +154,13 @@ impl Witness {
             && self.seen.last().is_some_and(|last| last.repeats(&now))
             && self.seen.iter().any(was_live);
         let after_attempt = is_rollback.then(|| self.after_attempt(&now, system)).flatten();
-        self.is_excused |= after_attempt.is_some() && !has_returned;
-        let after_attempt = after_attempt.filter(|_| has_returned);
+        // If the object never had revision 1, a return to it is the same as the first sync of Argo CD.
+        let may_be_sync = object.revision == 1
+            && !now.was_on_line
+            && self.seen.iter().all(|one| one.object.revision != 1);
+        let is_known = has_returned && !may_be_sync;
+        self.is_excused |= after_attempt.is_some() && !is_known;
+        let after_attempt = after_attempt.filter(|_| is_known);
         self.expected = Expected {
             releases_nothing: after_attempt
                 .or(edits_held_rollback.then_some(Some(system.desired()))),
@@ -219,9 +224,9 @@ impl Witness {
             is_hidden && now.object.overriding.is_some_and(|one| one != now.object.version.0)
         });
         let has_brought_back = |count: usize| {
-            let changes = Vec::from_iter(system.outcome().changes.iter().map(|change| change.0));
+            let changes = system.outcome().changes;
             let (before, since) = changes.split_at(count.min(changes.len()));
-            rolled_back(before).iter().any(|version| since.contains(version))
+            rolled_back(before).iter().any(|version| since.iter().any(|one| one.0 == *version))
         };
         let violations = [
             releases_nothing.is_some_and(|remaining| {
@@ -236,12 +241,13 @@ impl Witness {
     }
 }
 
-/// Returns the versions that the hosts have left for an earlier one, and have not had since.
-fn rolled_back(versions: &[u8]) -> Vec<u8> {
+/// Returns the versions that the hosts have left for an earlier one, and have not had since. A change that begins
+/// on canaries leaves nothing, even if it repeats an earlier attempt.
+fn rolled_back(changes: &[(u8, bool)]) -> Vec<u8> {
     let (mut line, mut left) = (Vec::new(), Vec::new());
-    for version in versions {
+    for (version, is_staged) in changes {
         left.retain(|other| other != version);
-        match line.iter().position(|other| other == version) {
+        match line.iter().rposition(|other| other == version).filter(|_| !is_staged) {
             Some(index) => left.extend(line.drain(index + 1..)),
             None => line.push(*version),
         }

@@ -19,6 +19,8 @@ pub(crate) struct World {
     steps: Vec<Step>,
     object: Object,
     revisions: Vec<Revision>,
+    /// The revisions from before Flux counted from 1 again.
+    former_revisions: Vec<Revision>,
     /// The charts in Git, without repeats.
     commits: Vec<(Version, Values)>,
     has_argo: bool,
@@ -53,6 +55,7 @@ impl World {
                 is_stuck: false,
             },
             revisions: Vec::new(),
+            former_revisions: Vec::new(),
             commits: Vec::new(),
             has_argo: false,
             has_new_first_version: false,
@@ -123,7 +126,7 @@ impl World {
             Step::MoveToFlux => {
                 next.has_new_first_version |=
                     self.revisions.first()?.chart.0 != self.commits.last()?.0;
-                next.revisions.clear();
+                next.former_revisions.append(&mut next.revisions);
                 next.witness.has_restarted = true;
                 next.upgrade(*self.commits.last()?);
             }
@@ -224,8 +227,12 @@ impl World {
     fn apply(&mut self, chart: (Version, Values), rendered: u32, origin: Origin, is_stuck: bool) {
         let (version, values) = chart;
         self.is_after_failure &= version == self.object.version;
-        // The first sync of Argo CD returns to revision 1, like a rollback.
-        let returns = origin != Origin::Upgrade || rendered < self.object.revision;
+        // Two upgrades write the same object as a rollback would: the first sync of Argo CD, which returns to
+        // revision 1, and one by Flux that repeats the number and version of a former revision.
+        let is_repeated = |one: &Revision| (one.rendered, one.chart.0) == (rendered, version);
+        let returns = origin != Origin::Upgrade
+            || rendered < self.object.revision
+            || self.former_revisions.iter().any(is_repeated);
         self.is_after_failure |= returns && !self.is_ready;
         self.store(Object { version, values, revision: rendered, is_stuck, ..self.object }, origin);
         let is_successful = self.downtime == 0 && self.is_ready;
@@ -252,7 +259,8 @@ impl World {
         self.witness.on_reconcile(object, &self.system);
         self.each_system(|system| system.reconcile(object));
         let steps = &self.steps;
-        assert_eq!(self.witness.violation(&self.system), None, "after {steps:?}");
+        let violation = self.witness.violation(&self.system);
+        assert_eq!(violation, None, "after {steps:?}: {:?}", self.system.outcome());
         self.witness.on_reconciled(&self.system);
 
         let requested = object.overriding.unwrap_or(object.version.0);
