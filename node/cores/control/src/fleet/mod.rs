@@ -210,6 +210,12 @@ impl Fleet {
     }
 
     #[cfg(test)]
+    pub(crate) fn known_since(mut self, time: Time) -> Fleet {
+        self.members.values_mut().for_each(|member| member.known_since = time);
+        self
+    }
+
+    #[cfg(test)]
     pub(crate) fn with_down(mut self, node: NodeId) -> Fleet {
         let member = self.members.get_mut(&node).unwrap();
         (member.live, member.down) = (None, Some(Down::default()));

@@ -96,12 +96,23 @@ pub(super) struct Silence {
 /// they excuse the losses of each step only once.
 #[derive(Debug, Default)]
 struct LateJoins {
-    /// The step, and the time of its first late join.
+    /// The time of this node's first observation. Every member joins late for a node that has just started.
+    observed_since: Option<Time>,
+    latest: Option<Time>,
+    /// The step, and the time at which a late join first excused one of its losses.
     first: Option<(u8, Time)>,
 }
 
 impl LateJoins {
-    /// Records a late join, and returns whether it belongs to the step's first group.
+    /// Records whether a sidecar is joining late. While the partition that this suggests can still cost members,
+    /// returns the last time at which it can.
+    fn observe(&mut self, is_joining: bool, now: Time) -> Option<Time> {
+        let is_settled = now.since(*self.observed_since.get_or_insert(now)) >= DETECTION_TIME;
+        self.latest = (is_joining && is_settled).then_some(now).or(self.latest);
+        Some(self.latest?.plus(DETECTION_TIME)).filter(|until| now <= *until)
+    }
+
+    /// Returns whether the partition is the step's first.
     fn admit(&mut self, step: u8, now: Time) -> bool {
         self.first.take_if(|(earlier, _)| *earlier != step);
         now.since(self.first.get_or_insert((step, now)).1) <= REJOIN_MAX
@@ -140,7 +151,7 @@ impl Silence {
         view: &View<'_>,
     ) -> Outcome {
         let mut outcome = Outcome::default();
-        self.find_outage(step.index, view);
+        self.find_outage(view);
         self.lost.retain(|node, lost| {
             let report = view.fleet.get(node).and_then(|member| member.report.as_ref());
             let is_current = match lost.state {
@@ -156,6 +167,7 @@ impl Silence {
         for (member, part) in down {
             outcome.has_new_silence |= self.add(member, part, step, view.now);
         }
+        self.find_late_joins(step.index, view);
         for (node, lost) in &mut self.lost {
             let was_in_outage =
                 self.outage.is_some_and(|(from, until)| (from..=until).contains(&lost.since));
@@ -206,8 +218,8 @@ impl Silence {
     }
 
     /// A gap in the observations shows a suspension. A member that returns with the same boot shows a partition at
-    /// the time of its loss. If every pod has ended meanwhile, their [replacements](LateJoins) show it.
-    fn find_outage(&mut self, step: u8, view: &View<'_>) {
+    /// the time of its loss.
+    fn find_outage(&mut self, view: &View<'_>) {
         let now = view.now;
         if self
             .observed_at
@@ -231,12 +243,17 @@ impl Silence {
         if let Some((first, last)) = lost_at.iter().min().zip(lost_at.iter().max()) {
             self.outage = Some((before(*first, DETECTION_TIME), last.plus(DETECTION_TIME)));
         }
-        if self.silent().next().is_some()
-            && view.fleet.live().any(|member| has_run_unseen(member, now))
-            && self.late_joins.admit(step, now)
+    }
+
+    /// If every pod has ended in a partition, only their [replacements](LateJoins) show it. After a short one, they
+    /// join before the pods are declared down.
+    fn find_late_joins(&mut self, step: u8, view: &View<'_>) {
+        let is_joining = view.fleet.live().any(|member| has_run_unseen(member, view.now));
+        if let Some(until) = self.late_joins.observe(is_joining, view.now)
+            && self.silent().next().is_some()
+            && self.late_joins.admit(step, view.now)
         {
-            let until =
-                self.outage.map_or(Time::ZERO, |(_, until)| until).max(before(now, DETECTION_TIME));
+            let until = self.outage.map_or(until, |(_, known)| known.max(until));
             self.outage = Some((Time::ZERO, until));
         }
     }
@@ -318,7 +335,8 @@ impl Lost {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fleet::Fleet;
+    use crate::defects::Defects;
+    use crate::fleet::{Fleet, Ports};
     use crate::report::Report;
 
     #[test]
@@ -333,6 +351,50 @@ mod tests {
                 fleet.live().any(|member| has_run_unseen(member, Time::from_millis(now_ms)));
             assert_eq!(is_late, expected, "{was_cut_off} at {now_ms} ms");
         }
+    }
+
+    /// Returns whether a sidecar is excused that is declared down at `lost_s`. This node observes from 100 s on,
+    /// and meets a sidecar that was cut off at `joined_s`.
+    fn is_excused(lost_s: u64, joined_s: u64) -> bool {
+        let mut report = Report { addr: "pod:7601".into(), ..Report::default() };
+        report.sidecar.was_cut_off = true;
+        let joined = Fleet::of_live([(NodeId([1; 16]), report, true)].into_iter())
+            .known_since(Time::from_millis(joined_s * 1_000));
+        let (mut silence, empty) = (Silence::default(), Fleet::default());
+        let name = "lost".to_owned();
+        let canary = Canary { name, boot: 1, freezes_count: 0, is_ephemeral: true, step: 0 };
+        (100..200).any(|second| {
+            let view = View {
+                boot: (NodeId([0; 16]), 1),
+                own: &Report::default(),
+                fleet: if second < joined_s { &empty } else { &joined },
+                ports: &Ports::default(),
+                runs: &BTreeMap::new(),
+                is_leader: true,
+                metric_gates: &BTreeMap::new(),
+                defects: Defects::default(),
+                scan_period: Duration::ZERO,
+                confirmation_delay: Duration::ZERO,
+                now: Time::from_millis(second * 1_000),
+            };
+            if second == lost_s {
+                silence.restore(&[(NodeId([2; 16]), canary.clone())].into(), view.now);
+            }
+            let step = Step { index: 0, canaries_count: 2, is_stalled: false };
+            silence.observe(std::iter::empty(), step, &view).excused.is_some()
+        })
+    }
+
+    #[test]
+    fn a_late_join_excuses_the_losses_that_its_partition_can_have_caused() {
+        // Partitions that end long after the loss is declared, soon after, and before.
+        assert!(is_excused(120, 160));
+        assert!(is_excused(120, 125));
+        assert!(is_excused(120, 112));
+        // The canary was heard after the partition.
+        assert!(!is_excused(135, 120));
+        // This node has restarted, and learns of the loss and of the members at once.
+        assert!(!is_excused(100, 102));
     }
 
     #[test]
