@@ -205,6 +205,7 @@ impl Control {
                 NodeRole::Agent => confirmation_delay(report_interval(core.replica())),
                 _ => Duration::ZERO,
             },
+            since_start: self.startup.waited(now),
             now,
         };
         self.rollouts.observe(core.replica(), &view);

@@ -22,7 +22,8 @@ use super::view::View;
 use crate::fleet::Member;
 use crate::report::Participation;
 use crate::timing::{
-    DETECTION_MAX, DETECTION_TIME, JOIN_TIME, REJOIN_MAX, REPORT_MAX, SILENCE_MAX, SUSPENSION_MIN,
+    DETECTION_MAX, DETECTION_TIME, FLEET_WAIT, JOIN_TIME, REJOIN_MAX, REPORT_MAX, SILENCE_MAX,
+    SUSPENSION_MIN,
 };
 
 /// Maximum number of lost canaries that are remembered. Those hold or fail the step, so further ones are ignored.
@@ -96,8 +97,6 @@ pub(super) struct Silence {
 /// they excuse the losses of each step only once.
 #[derive(Debug, Default)]
 struct LateJoins {
-    /// The time of this node's first observation. Every member joins late for a node that has just started.
-    observed_since: Option<Time>,
     latest: Option<Time>,
     /// The step, and the time at which a late join first excused one of its losses.
     first: Option<(u8, Time)>,
@@ -107,8 +106,7 @@ impl LateJoins {
     /// Records whether a sidecar is joining late. While the partition that this suggests can still cost members,
     /// returns the last time at which it can.
     fn observe(&mut self, is_joining: bool, now: Time) -> Option<Time> {
-        let is_settled = now.since(*self.observed_since.get_or_insert(now)) >= DETECTION_TIME;
-        self.latest = (is_joining && is_settled).then_some(now).or(self.latest);
+        self.latest = is_joining.then_some(now).or(self.latest);
         Some(self.latest?.plus(DETECTION_TIME)).filter(|until| now <= *until)
     }
 
@@ -248,7 +246,9 @@ impl Silence {
     /// If every pod has ended in a partition, only their [replacements](LateJoins) show it. After a short one, they
     /// join before the pods are declared down.
     fn find_late_joins(&mut self, step: u8, view: &View<'_>) {
-        let is_joining = view.fleet.live().any(|member| has_run_unseen(member, view.now));
+        // For a node that has just started, every member joins late.
+        let is_joining = view.since_start > FLEET_WAIT + JOIN_TIME
+            && view.fleet.live().any(|member| has_run_unseen(member, view.now));
         if let Some(until) = self.late_joins.observe(is_joining, view.now)
             && self.silent().next().is_some()
             && self.late_joins.admit(step, view.now)
@@ -353,7 +353,7 @@ mod tests {
         }
     }
 
-    /// Returns whether a sidecar is excused that is declared down at `lost_s`. This node observes from 100 s on,
+    /// Returns whether a sidecar is excused that is declared down at `lost_s`. This node starts at 100 s,
     /// and meets a sidecar that was cut off at `joined_s`.
     fn is_excused(lost_s: u64, joined_s: u64) -> bool {
         let mut report = Report { addr: "pod:7601".into(), ..Report::default() };
@@ -375,6 +375,7 @@ mod tests {
                 defects: Defects::default(),
                 scan_period: Duration::ZERO,
                 confirmation_delay: Duration::ZERO,
+                since_start: Duration::from_secs(second - 100),
                 now: Time::from_millis(second * 1_000),
             };
             if second == lost_s {
@@ -388,13 +389,14 @@ mod tests {
     #[test]
     fn a_late_join_excuses_the_losses_that_its_partition_can_have_caused() {
         // Partitions that end long after the loss is declared, soon after, and before.
-        assert!(is_excused(120, 160));
-        assert!(is_excused(120, 125));
-        assert!(is_excused(120, 112));
+        assert!(is_excused(140, 180));
+        assert!(is_excused(140, 145));
+        assert!(is_excused(140, 132));
         // The canary was heard after the partition.
-        assert!(!is_excused(135, 120));
-        // This node has restarted, and learns of the loss and of the members at once.
+        assert!(!is_excused(155, 140));
+        // This node has restarted, restores a loss, and is found by the running members.
         assert!(!is_excused(100, 102));
+        assert!(!is_excused(100, 118));
     }
 
     #[test]

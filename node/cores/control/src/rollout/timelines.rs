@@ -113,6 +113,7 @@ fn attempt(
             defects: Default::default(),
             scan_period: Duration::ZERO,
             confirmation_delay: Duration::ZERO,
+            since_start: Duration::MAX,
             now: Time::from_millis(second as u64 * 1_000),
         };
         state.observe(&directive, &rollout, stored.take(), &view);

@@ -29,6 +29,8 @@ pub(crate) struct View<'a> {
     pub(crate) scan_period: Duration,
     /// The time that a confirmation takes to reach a node that gets no details.
     pub(crate) confirmation_delay: Duration,
+    /// The time since this node began to look for its fleet.
+    pub(crate) since_start: Duration,
     pub(crate) now: Time,
 }
 
