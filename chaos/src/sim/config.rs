@@ -136,7 +136,8 @@ pub(crate) struct Faults {
     pub(crate) stage_delay: Range,
     pub(crate) partition_for: Duration,
     pub(crate) down_for: Duration,
-    /// One in this many crashes keeps a node offline for up to `long_outage_max`; 0 disables that.
+    /// One in this many crashes keeps a node offline for up to `long_outage_max`; 0 disables that. The
+    /// other nodes take its faults meanwhile, so that outages do not reduce the workload.
     pub(crate) long_outage_one_in: usize,
     pub(crate) long_outage_max: Duration,
     /// Whether hosts lose their disks. If so, publishes wait for a second copy and consumers store their own
@@ -288,15 +289,12 @@ impl Faults {
     pub(crate) fn month(epoch: Duration) -> Faults {
         let seconds = Duration::from_secs;
         let hours = |hours: u64| seconds(3_600 * hours);
-        // Faults skip offline hosts, and with long epochs some are offline for a week. Reaching 5,000
-        // restarts and 2,000 replaced hosts then takes a higher rate.
-        let (crash, replace) = if epoch > hours(2) { (250, 700) } else { (380, 1_050) };
         Faults {
             intervals: vec![
                 (Fault::CutLinks, hours(1)),
                 (Fault::Partition, hours(12)),
-                (Fault::Crash, seconds(crash)),
-                (Fault::Replace, seconds(replace)),
+                (Fault::Crash, seconds(380)),
+                (Fault::Replace, seconds(1_050)),
                 (Fault::CutSession, hours(2)),
                 (Fault::Timer, hours(24)),
                 (Fault::Release, hours(7 * 24)),

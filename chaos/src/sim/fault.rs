@@ -24,9 +24,8 @@ impl World {
         self.trace.fold(self.now, 18, fault as u64, 0);
         let rng = &mut Rng::new(seed, 0);
         let count = self.nodes.len();
-        // The stable nodes never fail individually.
-        let stable = self.faults.stable_nodes.min(count - 1);
-        let victim = stable + rng.below(count - stable);
+        let victims = self.victims();
+        let victim = victims[rng.below(victims.len())];
         let other = rng.below(count);
         let applied = match fault {
             Fault::CutLinks => self.cut_links(rng),
@@ -76,6 +75,13 @@ impl World {
             self.counts.injected[fault as usize] += 1;
             self.trace.log(self.now, || format!("{fault:?} (fault {index})"));
         }
+    }
+
+    /// Returns the nodes that can fail individually, and at least one.
+    pub(super) fn victims(&self) -> Vec<usize> {
+        let count = self.nodes.len();
+        let unstable = self.faults.stable_nodes.min(count - 1)..count;
+        Vec::from_iter(unstable.filter(|node| self.nodes[*node].offline_until <= self.now))
     }
 
     /// Breaks a few connections at once.

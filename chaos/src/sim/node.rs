@@ -40,6 +40,8 @@ pub(crate) struct Node {
     pub(crate) inbox: VecDeque<Inbound>,
     pub(crate) busy_until: Time,
     pub(crate) paused_until: Time,
+    /// The end of the latest long outage.
+    pub(crate) offline_until: Time,
     /// Time at which the last outgoing byte will have been transmitted.
     pub(crate) sent_until: Time,
     /// Peak outbox size in bytes since the last measurement.
@@ -102,6 +104,7 @@ impl Node {
             inbox: VecDeque::new(),
             busy_until: Time::ZERO,
             paused_until: Time::ZERO,
+            offline_until: Time::ZERO,
             sent_until: Time::ZERO,
             outbox_peak: 0,
             disk: Disk::new(key),
@@ -333,7 +336,11 @@ impl World {
         self.fail(index);
         let down = match self.rng.below(self.faults.long_outage_one_in) {
             _ if self.faults_ended => Duration::from_millis(100),
-            1 => self.rng.duration((self.faults.down_for, self.faults.long_outage_max)),
+            1 if self.victims().len() > 1 => {
+                let outage = self.rng.duration((self.faults.down_for, self.faults.long_outage_max));
+                self.nodes[index].offline_until = self.now.plus(outage);
+                outage
+            }
             _ => self.rng.around(self.faults.down_for),
         };
         self.after(down, SimEvent::Restart { node: index });

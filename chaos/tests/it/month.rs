@@ -21,11 +21,9 @@ const EPOCHS_KEPT: usize = 8;
 /// per epoch.
 fn size_limits(epoch: Duration) -> Sizes {
     let epochs = usize::try_from(epoch.as_secs() / SHORT.as_secs()).expect("the ratio fits");
-    // With long epochs the workload replaces a host every 700 s, to make up for the weeks in which some are offline.
-    let replaced = if epoch > SHORT { 10 } else { 8 };
     // Each new host is an incarnation too.
-    let streams = ((19 + replaced) * epochs + 6) * EPOCHS_KEPT;
-    let hosts = (replaced * epochs + 1) * EPOCHS_KEPT;
+    let streams = ((19 + 8) * epochs + 6) * EPOCHS_KEPT;
+    let hosts = (8 * epochs + 1) * EPOCHS_KEPT;
     Sizes {
         vector: streams,
         // A host has one entry regardless of restarts: an 8-byte tag and a small number.
