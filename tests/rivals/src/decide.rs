@@ -109,7 +109,7 @@ pub fn run() {
     let contenders = vec![
         Contender::new("native Rust", move |index| native(black_box(&all[index % INPUTS])))
             .no_allocation(),
-        Contender::new("ours, emitted Rust", move |index| {
+        Contender::new("Cairn, emitted Rust", move |index| {
             let mut out = [0; one::bench_kill::OUT];
             let header = black_box(one::Header::default());
             let context = black_box(&emitted[index % INPUTS]);
@@ -117,9 +117,9 @@ pub fn run() {
                 && out[0] & 1 == 1
         })
         .no_allocation(),
-        ours("**ours, as a game gets it**", rules::one, auto_backend, &inputs, first).budget(22.0),
-        ours("ours, machine code in the sandbox", rules::one, sandboxed, &inputs, first),
-        ours("ours, opcode interpreter", rules::one, interpreted, &inputs, first),
+        ours("Cairn, in a game's process", rules::one, auto_backend, &inputs, first).budget(22.0),
+        ours("Cairn, machine code in the sandbox", rules::one, sandboxed, &inputs, first),
+        ours("Cairn, opcode interpreter", rules::one, interpreted, &inputs, first),
         engines::wasmi(&fixture(&rules::one()), contexts(&fixture(&rules::one()).version, &inputs)),
         engines::rhai(&inputs),
         engines::cel(&inputs),
@@ -144,7 +144,7 @@ pub fn run() {
             black_box(&bits).iter().map(|word| word.count_ones()).sum::<u32>() % 2 == 1
         })
         .no_allocation(),
-        Contender::new("ours, emitted Rust", move |index| {
+        Contender::new("Cairn, emitted Rust", move |index| {
             let mut out = [0; many::bench_kill::OUT];
             let header = black_box(many::Header::default());
             let context = black_box(&emitted[index % INPUTS]);
@@ -153,8 +153,8 @@ pub fn run() {
             done.is_ok() && bits.map(|word| word.count_ones()).sum::<u32>() % 2 == 1
         })
         .no_allocation(),
-        ours("**ours, as a game gets it**", rules::many, auto_backend, &inputs, odd).budget(1.5),
-        ours("ours, opcode interpreter", rules::many, interpreted, &inputs, odd),
+        ours("Cairn, in a game's process", rules::many, auto_backend, &inputs, odd).budget(1.5),
+        ours("Cairn, opcode interpreter", rules::many, interpreted, &inputs, odd),
     ];
     compare("293 rules, each", 2, MANY as f64, INPUTS, contenders);
 }
