@@ -53,7 +53,7 @@ pub struct Outcome {
     pub latencies: Vec<Latency>,
     /// Number of accepted events.
     pub published: usize,
-    /// Number of deliveries, over all consumers.
+    /// Number of deliveries over all consumers, without timer events.
     pub delivered: usize,
     /// Bytes per second sent by an idle host, if measured.
     pub idle_bytes: Option<f64>,

@@ -188,7 +188,11 @@ async fn execute(
     findings.extend(monitor.into_findings(&mut coverage));
     findings.extend(load.check_stored_cursors());
     findings.extend(check_invariants(&history));
-    let delivered = |event: &Observation| matches!(event, Observation::Delivered { .. });
+    // Only the runner's own topics count, because the deliveries of timer events would look like replays.
+    let delivered = |event: &Observation| match event {
+        Observation::Delivered { topic, .. } => topic.starts_with("test."),
+        _ => false,
+    };
     let delivered = history.entries().iter().filter(|entry| delivered(&entry.observation));
     let latencies = latencies(&history, &load.recorder.request_times());
     Ok(Outcome {
