@@ -20,8 +20,8 @@ pub(crate) struct Release {
 /// The latest release.
 pub(crate) const PREVIOUS: Release = Release {
     variable: "CAIRN_PREVIOUS",
-    version: "0.9.0",
-    commit: "1aadd708f7e7b62cd787604cebc73ae2476f9d01",
+    version: "0.10.0",
+    commit: "57daefe08e766fe33117123bfaa81d15650d2a4f",
     profile: ("cross", "cross"),
 };
 

@@ -3,44 +3,12 @@
 //! CONTRIBUTING.md says what is excusable. A test stops at its first failed assertion, so check the rest of it
 //! before adding it here.
 
-pub(super) const EXCUSES: &[Excuse] = &[
-    Excuse {
-        test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
-        failure: r#"no Some("cairn_build_info{version="#,
-        reason: "it expects its own version number",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::console::events::events_tables_a_release_and_a_kill_stay_on_staging",
-        failure: "the list of rules is too long",
-        reason: "the console's layout: Rules opens with its values unfolded",
-        may_pass: false,
-    },
-    Excuse {
-        test: "plan::plan_reports_values_odds_and_a_valid_witness",
-        failure: "node/tests/it/plan.rs:91:",
-        reason: "wording: an edited weight comes before the odds",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::designers::plan_and_rollout_name_reverted_releases_and_rolled_back_values",
-        failure: "node/tests/it/servers/designers.rs:149:",
-        reason: "wording: in a script, `rollout` warns of a missing commit after the release",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::reviews::a_review_uses_the_sources_of_the_recorded_revision_or_of_head",
-        failure: "node/tests/it/servers/reviews.rs:74:",
-        reason: "wording: a simple comparison is quoted without sources too",
-        may_pass: false,
-    },
-    Excuse {
-        test: "targeted_tools::plan_reports_every_change_of_targeting",
-        failure: "from 2027-01-08T19:00:00+01:00 (variant double)",
-        reason: "wording: times are in the zone in which they were entered",
-        may_pass: false,
-    },
-];
+pub(super) const EXCUSES: &[Excuse] = &[Excuse {
+    test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
+    failure: r#"no Some("cairn_build_info{version="#,
+    reason: "it expects its own version number",
+    may_pass: false,
+}];
 
 /// Exit codes of nextest.
 const NO_TESTS_RUN: i32 = 4;

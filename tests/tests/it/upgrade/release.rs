@@ -6,7 +6,8 @@ use anyhow::{Context, Result, ensure};
 use cairn_harness::Cli;
 
 /// The latest release.
-pub(super) const PREVIOUS: OldRelease = OldRelease { variable: "CAIRN_PREVIOUS", version: "0.9.0" };
+pub(super) const PREVIOUS: OldRelease =
+    OldRelease { variable: "CAIRN_PREVIOUS", version: "0.10.0" };
 /// The last release without monthly timers.
 pub(super) const BEFORE_0_9: OldRelease =
     OldRelease { variable: "CAIRN_BEFORE_0_9", version: "0.8.0" };
