@@ -33,7 +33,7 @@ use crate::types::id::{Dot, Peer};
 use crate::types::member::Member;
 use crate::wire::changes::StatusUpdates;
 use crate::wire::frame::{Body, CHUNK_BYTES_MAX, Frame};
-use crate::wire::join_state::JoinState;
+use crate::wire::join_state::{JoinState, LogState};
 use crate::wire::tree::Kind;
 
 impl Core {
@@ -161,6 +161,7 @@ impl Core {
         self.dead_letter(&unreplicated, fx);
         drop_before(self.retention.truncate_before.take(), self.retention.epoch.horizon, fx);
         self.retention.epoch_age.at = fx.now;
+        self.events.advanced_at = fx.now;
         self.start_ages(fx);
         if let Some(epoch) = self.deferred_epoch.take() {
             self.enter_epoch(epoch, fx);
@@ -197,7 +198,8 @@ impl Core {
             }
             Due::Heartbeat => {
                 for peer in self.overlay.view.sample(1, fx) {
-                    self.send_heartbeat(peer, fx);
+                    // Only a joining peer needs the vector's age, and gets it in the answers to its own heartbeats.
+                    self.send_digests(peer, self.join_state(fx.now).into(), fx);
                     if self.statuses.is_settled(fx.now) {
                         self.statuses.send_checksum(peer, fx);
                     }
@@ -277,7 +279,7 @@ impl Core {
         | Body::Summary { root, state, reply: false, .. } = &body
         {
             self.events.freshness.has_records |=
-                *state == JoinState::Current && *root == self.records.content.root();
+                state.join == JoinState::Current && *root == self.records.content.root();
         }
         match body {
             // The shell handles these frames; a late one is harmless.
@@ -488,8 +490,11 @@ impl Core {
 
     /// Sends the content root and the vector digest to a peer.
     pub(crate) fn send_heartbeat(&mut self, to: Peer, fx: &mut Effects<'_>) {
+        self.send_digests(to, self.log_state(fx.now), fx);
+    }
+
+    fn send_digests(&mut self, to: Peer, state: LogState, fx: &mut Effects<'_>) {
         let vector = self.vector_digest();
-        let state = self.join_state(fx.now);
         self.sync.anti_entropy.send_heartbeat(to, (self.records.content.root(), vector), state, fx);
     }
 
@@ -502,7 +507,7 @@ impl Core {
         &mut self,
         peer: Peer,
         (root, vector): (Digest, Digest),
-        state: JoinState,
+        state: LogState,
         fx: &mut Effects<'_>,
     ) {
         let same_root = self.compare_roots(peer, root, fx);
@@ -513,9 +518,9 @@ impl Core {
             self.sync.anti_entropy.on_equal_vector(peer, &self.events.log.vector, fx);
             self.vectors_compared(peer, state, fx);
         } else {
-            let ours = (root, self.join_state(fx.now));
+            let ours = (root, self.log_state(fx.now));
             // Bypass the repair lease, which a busy fleet rarely frees: the peer's consumers may be waiting.
-            if state != JoinState::Current && ours.1 == JoinState::Current {
+            if state.join != JoinState::Current && ours.1.join == JoinState::Current {
                 self.sync.anti_entropy.send_vector(&[peer], ours, &self.events.log, true, fx);
             } else {
                 self.sync.anti_entropy.request_repair(peer, ours, &self.events.log, true, fx);
@@ -533,7 +538,7 @@ impl Core {
             && self.sync.anti_entropy.may_send_heartbeat(&peer, fx.now);
         // Equal vectors trigger no summary, but a joining peer needs confirmation that it has caught up.
         let should_confirm = same_vector
-            && state != JoinState::Current
+            && state.join != JoinState::Current
             && self.join_state(fx.now) == JoinState::Current;
         if should_notify || should_confirm {
             self.send_heartbeat(peer, fx);

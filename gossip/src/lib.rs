@@ -72,6 +72,7 @@ pub use config::Defects;
 pub use content::bundles::{BundleProgress, Download};
 pub use content::serve::chunk_response;
 pub use events::log::Located;
+pub use events::marks::FirstRequest;
 pub use events::position_index::PositionIndex;
 pub use interface::input::{Input, Level, Publish, Token};
 pub use interface::output::{
@@ -107,7 +108,7 @@ pub use types::signature::Signature;
 pub use types::time::Time;
 pub use types::{address, id, paged, time};
 pub use wire::frame::{Body, Frame, FrameError, Hello};
-pub use wire::join_state::JoinState;
+pub use wire::join_state::{JoinState, LogState};
 pub use wire::log_limits::LogLimits;
 pub use wire::{changes, frame, part, tree};
 

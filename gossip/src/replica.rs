@@ -12,6 +12,7 @@ use crate::config::Config;
 use crate::content::bundles::{BundleProgress, Download};
 use crate::core::{Core, Loading};
 use crate::events::log::Located;
+use crate::events::marks::FirstRequest;
 use crate::interface::effects::{Effects, Pending};
 use crate::interface::input::Input;
 use crate::interface::output::Output;
@@ -433,9 +434,9 @@ impl Replica {
     }
 
     /// Returns the position of a new consumer that has waited for the join point, and whether it skips events that
-    /// may be newer than its first request. `requested` was the [`Replica::fleet_vector`] at that request.
-    pub fn start_after_wait(&self, requested: &VersionVector) -> (VersionVector, bool) {
-        self.core.events.marks.start(self.core.own, requested, self.fleet_vector())
+    /// may be newer than its first request.
+    pub fn start_after_wait(&self, request: &FirstRequest) -> (VersionVector, bool) {
+        self.core.events.marks.start(self.core.own, request, self.fleet_vector())
     }
 
     pub fn stats(&self) -> Stats {

@@ -139,6 +139,7 @@ impl Core {
         if batches.is_empty() {
             return;
         }
+        self.events.advanced_at = fx.now;
         let (mut own, mut needs_ack, mut own_trace) = (Vec::new(), false, None);
         for (position, ready) in batches {
             let Ready { signed, batch, header, trace } = ready;
@@ -203,7 +204,7 @@ impl Core {
         let is_behind =
             self.sync.anti_entropy.on_summary(peer, (part, page), own.node, &self.events.log, fx);
         if is_behind && reply {
-            let ours = (self.records.content.root(), self.join_state(fx.now));
+            let ours = (self.records.content.root(), self.log_state(fx.now));
             self.sync.anti_entropy.request_repair(peer, ours, &self.events.log, false, fx);
         }
     }

@@ -1,6 +1,7 @@
 //! Node startup, and the inputs of the log's [freshness](crate::events::freshness).
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Core;
 use crate::causality::era;
@@ -13,7 +14,7 @@ use crate::types::id::{NodeId, Peer};
 use crate::types::member::Member;
 use crate::types::time::Time;
 use crate::wire::frame::{Body, Frame};
-use crate::wire::join_state::JoinState;
+use crate::wire::join_state::{JoinState, LogState};
 
 /// The facts of the start that do not change.
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +102,11 @@ impl Core {
         }
     }
 
+    pub(super) fn log_state(&self, now: Time) -> LogState {
+        let unchanged_ms = now.since(self.events.advanced_at).as_millis().try_into().ok();
+        LogState { join: self.join_state(now), unchanged_ms }
+    }
+
     pub(super) fn on_contact(&mut self, peer: Peer, is_leaving: bool, now: Time) {
         let has_third_node = || {
             let members =
@@ -112,13 +118,21 @@ impl Core {
     }
 
     /// Handles a complete vector comparison with a peer.
-    pub(super) fn vectors_compared(&mut self, peer: Peer, state: JoinState, fx: &Effects<'_>) {
+    pub(super) fn vectors_compared(&mut self, peer: Peer, state: LogState, fx: &Effects<'_>) {
         self.events.marks.compared_at.get_or_insert(fx.now);
+        if !self.events.freshness.has_join_point()
+            && let Some(unchanged_ms) = state.unchanged_ms
+            && let Some(vector) = self.sync.anti_entropy.known(&peer)
+        {
+            // The frame's delay makes this time later than the true one, which can only add a gap.
+            let since = fx.now.minus(Duration::from_millis(unchanged_ms));
+            self.events.marks.record_unchanged(since, vector);
+        }
         if self.is_held_by_controller(fx.now) {
             self.events.marks.record(peer.node, self.fleet_vector());
         }
         let is_controller = self.controllers().any(|node| node == peer.node);
-        let state = self.events.freshness.weigh(peer.node, state, is_controller, fx.now);
+        let state = self.events.freshness.weigh(peer.node, state.join, is_controller, fx.now);
         let ahead = || self.sync.anti_entropy.entries_ahead(&self.events.log);
         self.events.freshness.on_compared((peer, state), &self.events.log.vector, ahead, fx.now);
         self.check_former_members(fx.now);
@@ -193,7 +207,7 @@ impl Core {
         for Member { peer, addr } in round.iter().filter_map(|node| members.get(node)).cloned() {
             let frame = Frame::new(if self.overlay.membership.is_open(&peer) {
                 // A current peer always answers this state.
-                Body::Heartbeat { root, vector, state: JoinState::CatchingUp }
+                Body::Heartbeat { root, vector, state: JoinState::CatchingUp.into() }
             } else {
                 // This only opens the connection, on which the heartbeat must follow the kill switches.
                 Body::AwaitsMembers

@@ -89,7 +89,8 @@ impl Core {
     /// Sends a heartbeat whose vector digest matches none, so that the peer never completes a comparison.
     fn send_root(&self, to: Peer, fx: &mut Effects<'_>) {
         let (root, vector) = (self.records.content.root(), Digest([0; 32]));
-        fx.send(to, Body::Heartbeat { root, vector, state: JoinState::CatchingUp }, Class::Event);
+        let state = JoinState::CatchingUp.into();
+        fx.send(to, Body::Heartbeat { root, vector, state }, Class::Event);
     }
 
     /// Takes over everything that depends on the log from a core that has read it, and has had no input.

@@ -234,6 +234,7 @@ impl Core {
             self.retention.gaps.resolve(&gap.stream);
             let gap = Dropped { seq, ..gap };
             self.events.log.skip(&gap);
+            self.events.advanced_at = fx.now;
             self.sync.anti_entropy.skip.on_gap(&Dot { stream, seq }, fx.now);
             self.events.journal.staged.advance(gap.stream, seq);
             gaps.push(gap);
@@ -278,7 +279,7 @@ impl Core {
         // Sending with an address opens the connection.
         let frame = Frame::new(Body::Lamport(self.events.log.lamport));
         fx.out.push(Output::Send { to: *peer, at: Some(addr.clone()), frame, class: Class::Event });
-        let ours = (self.records.content.root(), self.join_state(fx.now));
+        let ours = (self.records.content.root(), self.log_state(fx.now));
         self.sync.anti_entropy.send_vector(&[*peer], ours, &self.events.log, false, fx);
     }
 

@@ -101,6 +101,8 @@ pub(crate) struct Overlay {
 /// The event log and the paths into it.
 pub(crate) struct EventState {
     pub(crate) log: Log,
+    /// The last advance of the log's vector, or else the start.
+    pub(super) advanced_at: Time,
     pub(crate) journal: Journal,
     pub(crate) publisher: Publisher,
     pub(super) forwarder: Forwarder,
@@ -227,6 +229,7 @@ impl Core {
             },
             events: EventState {
                 log,
+                advanced_at: Time::ZERO,
                 journal,
                 publisher,
                 forwarder: Forwarder::new(own, recovered.forwarded),

@@ -25,7 +25,7 @@ use crate::timing::{HEARTBEAT_INTERVAL_MIN, PEER_IDLE_MAX, REPAIR_LEASE, UNREACH
 use crate::types::id::{Dot, NodeId, Peer, Stream};
 use crate::types::time::Time;
 use crate::wire::frame::{Body, GAPS_MAX, VectorPage};
-use crate::wire::join_state::JoinState;
+use crate::wire::join_state::LogState;
 use crate::wire::part::{PARALLEL_LAG_MIN, PARTS_MAX, Part};
 
 #[derive(Debug, Default)]
@@ -109,7 +109,7 @@ impl AntiEntropy {
         &mut self,
         to: Peer,
         (root, vector): (Digest, Digest),
-        state: JoinState,
+        state: LogState,
         fx: &mut Effects<'_>,
     ) {
         let now = fx.now;
@@ -154,7 +154,7 @@ impl AntiEntropy {
     pub(crate) fn request_repair(
         &mut self,
         to: Peer,
-        ours: (Digest, JoinState),
+        ours: (Digest, LogState),
         log: &Log,
         reply: bool,
         fx: &mut Effects<'_>,
@@ -182,7 +182,7 @@ impl AntiEntropy {
     pub(crate) fn send_vector(
         &self,
         to: &[Peer],
-        (root, state): (Digest, JoinState),
+        (root, state): (Digest, LogState),
         log: &Log,
         reply: bool,
         fx: &mut Effects<'_>,
@@ -316,6 +316,11 @@ impl AntiEntropy {
         let known = reachable.flat_map(|peer| peer.known.iter());
         let missing = known.filter(|(stream, seq)| log.vector.get(stream) < **seq);
         missing.map(|(stream, seq)| (*stream, *seq)).collect()
+    }
+
+    /// Returns the events that a peer has reported.
+    pub(crate) fn known(&self, id: &Peer) -> Option<&VersionVector> {
+        self.peers.get(id).map(|peer| &peer.known)
     }
 
     /// Returns whether a peer's vector covers an event, or has a later incarnation of its origin.

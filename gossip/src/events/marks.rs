@@ -1,11 +1,15 @@
-//! The starting position of a new consumer that waits while a restarted controller waits for its hosts.
+//! The starting position of a new consumer that has waited for the join point, and whether it has missed events.
 //!
-//! The join point is known only at the end of that wait, and would skip everything that was published during it. An
-//! earlier vector would not do either: a peer's may lack the backlog of a site that is still away, which the consumer
-//! would then get as if it were new. But every node knows its own streams. So a comparison with a node *marks* its
-//! position, and its later events are new. The events of other nodes are skipped, with a gap.
+//! The join point skips everything that was published during the wait. That is a gap, unless every skipped event is
+//! known to be older than the consumer's first request: this node had it then, or a peer's vector has it and has not
+//! advanced since. A wait of up to [`PROMPT_COMPARISON`] counts as part of the request.
+//!
+//! A restarted controller's wait for its hosts is too long to skip. An earlier vector would not do: a peer's may lack the
+//! backlog of a site that is still away, which the consumer would then get as if it were new. But every node knows its own
+//! streams. So a comparison with a node *marks* its position, and its later events are new.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::Time;
 use crate::causality::vector::VersionVector;
@@ -15,6 +19,19 @@ use crate::types::id::{NodeId, Peer, Stream};
 /// Maximum number of members that are asked for a comparison, because each may need a handshake. If others publish
 /// during the wait, the consumer gets a gap.
 const ASKED_MAX: usize = 32;
+/// Maximum number of peers' vectors that are kept as proof of their events' age. A quiet fleet has only a few different
+/// ones. Further ones prove nothing, so the consumer may get a gap.
+const UNCHANGED_MAX: usize = 16;
+
+/// The first request of a new consumer that has to wait.
+#[derive(Clone, Debug)]
+pub struct FirstRequest {
+    pub at: Time,
+    /// The [`Replica::fleet_vector`](crate::Replica::fleet_vector) at that time. While the log is read, that is its end.
+    pub vector: Arc<VersionVector>,
+    /// Whether it came while the log was being read. No comparison is prompt for such a request.
+    pub awaited_log: bool,
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
@@ -28,6 +45,8 @@ pub(crate) struct Marks {
     marked: BTreeSet<NodeId>,
     positions: VersionVector,
     asked: BTreeSet<NodeId>,
+    /// Peers' vectors during the wait, each with the time since which it had not advanced.
+    unchanged: Vec<(Time, VersionVector)>,
 }
 
 impl Marks {
@@ -37,6 +56,19 @@ impl Marks {
             view.by_origin(node).for_each(|(stream, seq)| self.positions.advance(*stream, *seq));
         }
         self.first_view.get_or_insert(view);
+    }
+
+    /// Records that all events in `vector` existed at the time `since`.
+    pub(crate) fn record_unchanged(&mut self, since: Time, vector: &VersionVector) {
+        let is_implied =
+            |(at, known): &(Time, VersionVector)| *at <= since && known.dominates(vector);
+        if self.wanted_at.is_none() || self.unchanged.iter().any(is_implied) {
+            return;
+        }
+        self.unchanged.retain(|(at, known)| *at < since || !vector.dominates(known));
+        if self.unchanged.len() < UNCHANGED_MAX {
+            self.unchanged.push((since, vector.clone()));
+        }
     }
 
     pub(crate) fn may_ask(&self) -> bool {
@@ -58,15 +90,17 @@ impl Marks {
     pub(crate) fn start(
         &self,
         own: Peer,
-        requested: &VersionVector,
+        request: &FirstRequest,
         present: VersionVector,
     ) -> (VersionVector, bool) {
         // A later view may include events from after the request.
-        let is_prompt = (self.compared_at.zip(self.wanted_at))
-            .is_some_and(|(compared, wanted)| compared.since(wanted) <= PROMPT_COMPARISON);
+        let is_prompt = !request.awaited_log
+            && (self.compared_at.zip(self.wanted_at))
+                .is_some_and(|(compared, wanted)| compared.since(wanted) <= PROMPT_COMPARISON);
         if is_prompt && self.first_view.is_none() {
             return (present, false);
         }
+        let requested = request.vector.as_ref();
         // A restored disk may lack events of earlier boots.
         let is_marked = |stream: &Stream| {
             (stream.origin, stream.incarnation.boot) == (own.node, own.boot)
@@ -82,6 +116,8 @@ impl Marks {
         // A peer's vector may name only the newest incarnation of each origin.
         let is_older = |stream: &Stream, seq: u64| {
             let views = [requested].into_iter().chain(self.first_view.iter().filter(|_| is_prompt));
+            let unchanged = self.unchanged.iter().filter(|(since, _)| *since <= request.at);
+            let views = views.chain(unchanged.map(|(_, vector)| vector));
             let mut known = views.flat_map(|view| view.by_origin(stream.origin));
             known.any(|(known, last)| (known.incarnation, *last) >= (stream.incarnation, seq))
         };

@@ -27,6 +27,12 @@ impl Time {
         Time(self.0.saturating_add(nanos))
     }
 
+    /// Subtracts a duration, saturating at the origin.
+    #[must_use]
+    pub fn minus(self, by: Duration) -> Time {
+        Time(self.0.saturating_sub(Time::ZERO.plus(by).0))
+    }
+
     /// Returns the time elapsed since `earlier`, saturating at zero.
     pub fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
@@ -45,6 +51,7 @@ mod tests {
     fn saturates_instead_of_wrapping() {
         assert_eq!(Time(u64::MAX).plus(Duration::from_secs(1)), Time(u64::MAX));
         assert_eq!(Time::ZERO.plus(Duration::MAX), Time(u64::MAX));
+        assert_eq!(Time(5).minus(Duration::MAX), Time::ZERO);
         assert_eq!(Time(5).since(Time(9)), Duration::ZERO);
         assert_eq!(Time::from_millis(1500).since(Time::ZERO), Duration::from_millis(1500));
     }

@@ -31,7 +31,7 @@ use crate::types::element::{Element, appended, is_default};
 use crate::types::id::{Dot, FleetId, NodeId, Peer};
 use crate::types::signature::Signature;
 use crate::wire::changes::{Details, Packed, StatusUpdates};
-use crate::wire::join_state::JoinState;
+use crate::wire::join_state::LogState;
 use crate::wire::log_limits::LogLimits;
 use crate::wire::part::Part;
 use crate::wire::tree;
@@ -188,9 +188,9 @@ pub enum Body {
         root: Digest,
         /// [`VersionVector::digest`].
         vector: Digest,
-        /// Whether the sender has the events that the fleet had when it started. Sent from release 0.5 on.
+        /// Sent from release 0.5 on.
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
-        state: JoinState,
+        state: LogState,
     },
     /// One page of the sender's durable version vector.
     Summary {
@@ -201,9 +201,9 @@ pub enum Body {
         page: VectorPage,
         /// Whether the receiver should answer with its own page when the sender has more.
         reply: bool,
-        /// Whether the sender has the events that the fleet had when it started. Sent from release 0.5 on.
+        /// Sent from release 0.5 on.
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
-        state: JoinState,
+        state: LogState,
     },
     /// Event batches, each [`SignedBatch`] as its origin signed it.
     Events {

@@ -1,6 +1,24 @@
-//! The join state, which reports the [freshness](crate::events::freshness) of a node's log to its peers.
+//! The state of a node's log that accompanies its vector: its [freshness](crate::events::freshness) and its last advance.
 
 use serde::{Deserialize, Serialize};
+
+use crate::types::element::appended;
+
+/// The trailing fields of a heartbeat or a summary.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogState {
+    pub join: JoinState,
+    /// The time since the vector last advanced, or since the sender started if that is shorter. All its events are
+    /// therefore at least this old. Sent from release 0.11 on.
+    #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
+    pub unchanged_ms: Option<u64>,
+}
+
+impl From<JoinState> for LogState {
+    fn from(join: JoinState) -> LogState {
+        LogState { join, unchanged_ms: None }
+    }
+}
 
 /// Whether a peer may take its join point from this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -273,22 +273,25 @@ fn the_first_site_back_gives_neither_a_controller_nor_a_new_pod_its_join_point()
 
 #[test]
 fn a_waiting_consumer_gets_what_connected_hosts_publish_and_a_gap_for_a_late_backlog() {
-    for site_returns in [false, true] {
+    for (site_returns, is_backlog_new) in [(false, true), (true, false), (true, true)] {
         let mut net = restart_without_a_site(false);
-        let requested = net.nodes[&5].replica.fleet_vector();
-        net.input(5, Input::ConsumerWaits);
+        let request = net.wait_as_consumer(5);
         net.run(500);
         net.publish(1, 1, event("t"), Level::Local);
+        if is_backlog_new {
+            net.publish(21, 2, event("t"), Level::Local);
+            net.run(500);
+        }
         if site_returns {
             net.blocked.clear();
         }
         net.until(9_000, "join points", |net| have_join_points(net) == [true; 2]);
-        let (start, has_gap) = net.nodes[&5].replica.start_after_wait(&requested);
+        let (start, has_gap) = net.nodes[&5].replica.start_after_wait(&request);
         let skipped = |n: u8| start.by_origin(node(n)).count();
         assert_eq!(net.nodes[&5].replica.fleet_vector().by_origin(node(1)).count(), 1);
         assert_eq!(
             (skipped(1), skipped(21), has_gap),
-            (0, usize::from(site_returns), site_returns)
+            (0, usize::from(site_returns), site_returns && is_backlog_new)
         );
     }
 }
@@ -312,25 +315,4 @@ fn a_restarted_controller_dials_the_members_outside_its_view() {
     net.boot(1, disk);
     net.input(1, Input::FormerMembers((2..=60).map(node).collect()));
     net.until(1_000, "compared", |net| !net.nodes[&1].replica.awaits_former_members());
-}
-
-#[test]
-fn a_consumer_gets_a_gap_if_its_pod_reaches_its_first_peer_late() {
-    for is_late in [false, true] {
-        let mut net = Net::new(2, |_| ());
-        net.until(5_000, "joined", Net::joined);
-        net.publish(1, 1, event("t"), Level::Local);
-        net.run(1_000);
-        if is_late {
-            net.partition(&[1, 2], &[5]);
-        }
-        net.boot(5, Disk::default());
-        let requested = net.nodes[&5].replica.fleet_vector();
-        net.input(5, Input::ConsumerWaits);
-        net.run(3_000);
-        net.blocked.clear();
-        net.until(30_000, "joined", |net| net.joined() && net.vectors_agree());
-        let (start, has_gap) = net.nodes[&5].replica.start_after_wait(&requested);
-        assert_eq!((start.by_origin(node(1)).count(), has_gap), (1, is_late));
-    }
 }

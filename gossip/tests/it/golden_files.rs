@@ -385,16 +385,17 @@ fn frames_of_protocols_2_to_5() {
     evicted.summary.record(Label::new("boss", Some("hunt/prod")), 2, 900);
     let stored = Outcome::Stored { dot: Dot { stream: dropped.stream, seq: 17 }, retry: true };
     let prober = |boot| cairn_gossip::Peer { node: origin, boot };
+    let unchanged = cairn_gossip::LogState { join: JoinState::Current, unchanged_ms: Some(70_000) };
     let frames = [
         Body::Hello(hello),
         Body::Swim(bytes_sent.clone()),
-        Body::Heartbeat { root, vector: digest, state: JoinState::Current },
+        Body::Heartbeat { root, vector: digest, state: JoinState::Current.into() },
         Body::Summary {
             part: Part { index: 1, count: 3 },
             root,
             page: page.clone(),
             reply: true,
-            state: JoinState::Current,
+            state: JoinState::Current.into(),
         },
         Body::Events { batches: vec![batch], repair: true, ack: false },
         Body::Channel(channel.clone()),
@@ -444,8 +445,14 @@ fn frames_of_protocols_2_to_5() {
         Body::Members { after: Some(origin), through: None, list: "list".into() },
         Body::Delta { bundle: digest, parts: vec![(digest, root, "patch".into())] },
         // Fields that release 0.5 appends to earlier kinds.
-        Body::Heartbeat { root, vector: digest, state: JoinState::CatchingUp },
-        Body::Summary { part: Part::ALL, root, page, reply: true, state: JoinState::CatchingUp },
+        Body::Heartbeat { root, vector: digest, state: JoinState::CatchingUp.into() },
+        Body::Summary {
+            part: Part::ALL,
+            root,
+            page: page.clone(),
+            reply: true,
+            state: JoinState::CatchingUp.into(),
+        },
         Body::StatusChecksum { sum: 1 << 60, ranges: "sums".into() },
         Body::Status(vec![NodeStatus { is_ephemeral: true, ..status(2, "two") }]),
         // Release 0.5.1.
@@ -472,6 +479,9 @@ fn frames_of_protocols_2_to_5() {
         // Release 0.9.
         Body::AwaitsMembers,
         Body::ClockCheck { asked_ms: 300, time_ms: Some(70_000) },
+        // Release 0.11.
+        Body::Heartbeat { root, vector: digest, state: unchanged },
+        Body::Summary { part: Part::ALL, root, page, reply: true, state: unchanged },
     ];
     let encoded = frames.iter().map(|body| hex(&Frame::new(body.clone()).encode().unwrap()));
     let encoded: Vec<String> = encoded.collect();
@@ -481,10 +491,11 @@ fn frames_of_protocols_2_to_5() {
         include_str!("golden/protocol-4.hex"),
         include_str!("golden/protocol-5.hex"),
         include_str!("golden/protocol-5-release-0.9.hex"),
+        include_str!("golden/protocol-5-release-0.11.hex"),
     ];
     let samples: Vec<&str> = samples.into_iter().flat_map(str::lines).collect();
     assert_eq!(encoded, samples, "\n{}", encoded.join("\n"));
-    assert_eq!(frames.len(), usize::from(KINDS) + 6, "one of each, and the appended fields");
+    assert_eq!(frames.len(), usize::from(KINDS) + 8, "one of each, and the appended fields");
     for (sample, body) in samples.iter().zip(frames) {
         let decoded = Frame::decode(&mut from_hex(sample)[4..]).unwrap();
         assert_eq!(decoded, Some(Frame::new(body)));

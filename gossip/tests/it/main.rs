@@ -14,6 +14,7 @@ mod limits;
 mod loading;
 mod members;
 mod net;
+mod new_consumers;
 mod properties;
 mod replicas;
 mod retention;

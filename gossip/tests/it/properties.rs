@@ -90,10 +90,10 @@ fn body() -> impl Strategy<Value = Body> {
         (digest(), digest()).prop_map(|(root, vector)| Body::Heartbeat {
             root,
             vector,
-            state: JoinState::CatchingUp
+            state: JoinState::CatchingUp.into()
         }),
         (digest(), page, any::<bool>()).prop_map(|(root, page, reply)| Body::Summary {
-            state: JoinState::CatchingUp,
+            state: cairn_gossip::LogState { join: JoinState::Current, unchanged_ms: Some(300) },
             part: Part { index: 1, count: 3 },
             root,
             page,

@@ -79,6 +79,8 @@ pub(crate) struct Net {
     /// Uplink transmission time per kilobyte of content.
     pub(crate) micros_per_kilobyte: u64,
     pub(crate) on_protocol_3: BTreeSet<u8>,
+    /// The nodes that do not say when their vector advanced.
+    pub(crate) before_0_11: BTreeSet<u8>,
     pub(crate) trace: Vec<u64>,
     /// Whether one node can open a connection to another. Other dials time out.
     pub(crate) is_dialable: fn(u8, u8) -> bool,
@@ -134,6 +136,7 @@ impl Net {
             corrupt: None,
             micros_per_kilobyte: 0,
             on_protocol_3: BTreeSet::new(),
+            before_0_11: BTreeSet::new(),
             trace: Vec::new(),
             is_dialable: |_, _| true,
             distance: |_, _| 0,
@@ -200,6 +203,13 @@ impl Net {
         self.nodes.insert(n, node);
         self.order += 1;
         self.input(n, Input::Start);
+    }
+
+    /// Makes a new consumer's first request at a node that has no join point.
+    pub(crate) fn wait_as_consumer(&mut self, n: u8) -> cairn_gossip::FirstRequest {
+        let vector = self.nodes[&n].replica.fleet_vector().into();
+        self.input(n, Input::ConsumerWaits);
+        cairn_gossip::FirstRequest { at: self.now, vector, awaited_log: false }
     }
 
     pub(crate) fn peer(&self, n: u8) -> Peer {
@@ -478,8 +488,11 @@ impl Net {
         }
     }
 
-    fn send(&mut self, n: u8, to: u8, frame: Frame) {
+    fn send(&mut self, n: u8, to: u8, mut frame: Frame) {
         self.frames += 1;
+        if let Body::Heartbeat { state, .. } | Body::Summary { state, .. } = &mut frame.body {
+            state.unchanged_ms.take_if(|_| self.before_0_11.contains(&n));
+        }
         let is_older = self.on_protocol_3.contains(&n) || self.on_protocol_3.contains(&to);
         let frame = is_older.then(|| frame.downgraded(3)).flatten().unwrap_or(frame);
         let mut queued = 0;

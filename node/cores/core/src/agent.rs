@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use cairn_gossip::config::Placement;
 use cairn_gossip::{
-    BundleRef, Cursor, Directive, NodeId, Replica, Selector, Sign, Time, Verify, VersionVector,
+    BundleRef, Cursor, Directive, FirstRequest, NodeId, Replica, Selector, Sign, Time, Verify,
+    VersionVector,
 };
 
 use crate::activation::Activation;
@@ -49,8 +50,8 @@ pub struct Agent {
     log: Log,
     /// New sessions that wait for this node to learn the join point from a peer, each with a deadline.
     pending_opens: Vec<(Open, Time)>,
-    /// The fleet's events at the first request of each name that has had to wait, until it has a cursor.
-    first_requests: Vec<(String, Arc<VersionVector>)>,
+    /// The first request of each name that has had to wait, until it has a cursor.
+    first_requests: Vec<(String, FirstRequest)>,
     join_wait_max: Duration,
     /// The latest epoch that this node has applied.
     epoch: u32,
@@ -184,7 +185,7 @@ impl Agent {
             // Start from the fleet's latest events, because this node may still be catching up.
             let (vector, has_gap) = first.map_or_else(
                 || (replica.fleet_vector(), false),
-                |(_, requested)| replica.start_after_wait(requested),
+                |(_, request)| replica.start_after_wait(request),
             );
             (log.incarnations.cursor(&vector), has_gap)
         };
@@ -195,16 +196,16 @@ impl Agent {
     }
 
     /// Records the first request of a new consumer that has to wait. Its retries start from the same position.
-    fn note_first_request(&mut self, name: &str) {
+    fn note_first_request(&mut self, name: &str, at: Time, awaited_log: bool) {
         let count = self.first_requests.len();
         let is_known = self.first_requests.iter().any(|(waiting, _)| waiting == name);
         if is_known || count >= PENDING_OPENS_MAX || name.len() > NAME_BYTES_MAX {
             return;
         }
         let shared = self.first_requests.last().filter(|_| count >= REQUEST_VECTORS_MAX);
-        let vector =
-            shared.map_or_else(|| Arc::new(self.replica.fleet_vector()), |last| last.1.clone());
-        self.first_requests.push((name.to_owned(), vector));
+        let vector = shared
+            .map_or_else(|| Arc::new(self.replica.fleet_vector()), |last| last.1.vector.clone());
+        self.first_requests.push((name.to_owned(), FirstRequest { at, vector, awaited_log }));
     }
 
     fn refresh_running(&mut self) {
@@ -249,7 +250,7 @@ impl Agent {
                 } else if self.pending_opens.len() < PENDING_OPENS_MAX {
                     let is_new = open.subscription.cursor.is_none();
                     if is_new {
-                        self.note_first_request(&open.subscription.name);
+                        self.note_first_request(&open.subscription.name, now, false);
                     }
                     self.pending_opens.push((open, now.plus(self.join_wait_max)));
                     if is_new {
@@ -257,6 +258,13 @@ impl Agent {
                     }
                 } else {
                     out.push(Output::Closed { session, reason: ConsumerError::NotSynchronized });
+                }
+            }
+            Input::AskedEarly { name, at } => {
+                // An empty log delays nothing, so a new node's consumers wait like any other.
+                if self.replica.log_events() > 0 && !self.consumers.contains(&name) {
+                    self.note_first_request(&name, at, true);
+                    self.on_gossip(cairn_gossip::Input::ConsumerWaits, now, out);
                 }
             }
             Input::Delete { request, name } => self.consumers.delete(request, name, out),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_gossip::Cursor;
+use cairn_gossip::{Cursor, Time};
 use cairn_merkle::Digest;
 
 use crate::owner::Instance;
@@ -50,6 +50,9 @@ pub enum Input {
         /// The wall clock, in milliseconds since the Unix epoch.
         wall_ms: u64,
     },
+    /// A consumer's request has arrived while the event log was being read. If its name is new, it gets a gap for the
+    /// later events that it misses. Pass this directly after the start, before the log can advance.
+    AskedEarly { name: String, at: Time },
     /// Acknowledges all events up to `cursor`. [`Output::Acked`](crate::Output::Acked) follows the cursor's
     /// fsync.
     Ack {

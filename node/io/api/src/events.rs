@@ -116,6 +116,10 @@ pub async fn consume(
             .map(str::to_owned)
             .collect()
     });
+    if cursor.is_none() {
+        api.agent.note_consumer(&name);
+    }
+    api.agent.started().await.map_err(Problem::stopped)?;
     for channel in &channels {
         api.check_event_channel(channel).await.map_err(|problem| problem.field("channel"))?;
     }

@@ -211,7 +211,9 @@ async fn started(
 pub fn router(api: Api) -> Router {
     let add = |router: Router<Api>, route: &Route| {
         let handler = (route.handler)(route.method.filter());
-        match EARLY.iter().any(|prefix| route.path.starts_with(prefix)) {
+        // That handler waits itself, once it has recorded the consumer's arrival.
+        let is_consume = (route.method, route.path) == (Get, "/v1/events");
+        match is_consume || EARLY.iter().any(|prefix| route.path.starts_with(prefix)) {
             true => router.route(route.path, handler),
             false => {
                 router.route(route.path, handler.layer(from_fn_with_state(api.clone(), started)))

@@ -58,6 +58,8 @@ use crate::link::{LinkLimits, Links};
 
 /// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
 const LINK_EVENTS_MAX: usize = 256;
+/// Maximum number of consumers' requests that are recorded while the log is read. Later ones count from the end of that.
+const EARLY_CONSUMERS_MAX: usize = 1_024;
 /// A log that is read within this time is not worth connecting twice for.
 const QUICK_READ: Duration = Duration::from_millis(20);
 
@@ -156,6 +158,8 @@ pub(in crate::agent) fn launch(
     let (stopped_tx, stopped) = watch::channel(None);
     let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
     let (started_tx, started) = watch::channel(false);
+    let (early_consumers, mut early_consumers_rx) = mpsc::channel(EARLY_CONSUMERS_MAX);
+    let clock = Clock::start();
     let shared = Arc::new(Shared {
         node,
         name: config.name.clone(),
@@ -169,6 +173,8 @@ pub(in crate::agent) fn launch(
         candidacy,
         has_agenda: watch::Sender::new(false),
         started,
+        early_consumers,
+        clock,
         stopped,
         verifier: verifier.clone(),
         store: store.clone(),
@@ -195,6 +201,7 @@ pub(in crate::agent) fn launch(
             }
         });
         let quick = tokio::time::timeout(QUICK_READ, &mut reading).await;
+        let is_quick = quick.is_ok();
         let (core, reading) = match (quick, records) {
             (Ok(read), _) => (joined(read), None),
             (Err(_), None) => (joined(reading.await), None),
@@ -265,7 +272,6 @@ pub(in crate::agent) fn launch(
         );
         let own_record =
             NodeRecord { id: node, name: config.name.clone(), addr: advertised.to_string() };
-        let clock = Clock::start();
         let io = Components {
             clock,
             games_directory: shared.games.shared_path(),
@@ -373,6 +379,10 @@ pub(in crate::agent) fn launch(
             );
         }
         event_loop.start();
+        early_consumers_rx.close();
+        while !is_quick && let Ok(request) = early_consumers_rx.try_recv() {
+            event_loop.input(request);
+        }
         let starts = cairn_gossip::id::starts(boot);
         tracing::info!(%node, name = shared.name, %gossip, starts, "agent started");
         tokio::spawn(async move {
