@@ -492,7 +492,7 @@ namespace Cairn
             lock (handle)
             using (var lent = new Lent(misses))
             {
-                drafts.Load(handle, Begun());
+                drafts.Load(handle, Begun(isRoll: true));
                 Check(Native.cairn_roll_begun(handle, Name(table), count, lent.Pointer, lent.Count, out NativeAnswer answer));
                 return Take(answer, misses);
             }
@@ -508,10 +508,10 @@ namespace Cairn
             }
         }
 
-        private Draft Begun()
+        private Draft Begun(bool isRoll = false)
         {
             if (handle.IsClosed) throw new ObjectDisposedException(nameof(Rules));
-            return bound ?? drafts.Find();
+            return bound ?? drafts.Find(isRoll);
         }
 
         internal static void Check(int status)
@@ -671,8 +671,8 @@ namespace Cairn
             // Older undecided drafts are forgotten, and so are the middle ones of a long line of ancestors.
             private const int UndecidedMax = 256, AncestorsMax = 16;
 
-            // The drafts that were begun, and those of them that were never decided.
-            private long count, undecidedCount;
+            // The drafts that were begun, those of them that were never decided, and those of these that are open.
+            private long count, undecidedCount, openCount;
             // The drafts that were neither decided nor replaced by their flow's next one, oldest first.
             private readonly List<Draft> undecided = new List<Draft>();
             private Draft latest = new Draft();
@@ -706,13 +706,14 @@ namespace Cairn
                 latest = draft;
                 TakeLatest();
                 Restart(handle, draft);
-                draft.IsBegun = draft.IsOpen = true;
+                draft.IsBegun = true;
+                SetOpen(draft, true);
                 undecidedCount++;
                 loaded = draft;
             }
 
             // The calling flow's draft, or the one that a sole caller has handed to it.
-            internal Draft Find()
+            internal Draft Find(bool isRoll)
             {
                 Draft own = Own();
                 if (own != null && (own.IsOpen || own == latest))
@@ -724,8 +725,9 @@ namespace Cairn
                 bool mayBeOwn = own != null && !own.IsSuperseded;
                 if (mayBeHandedOver && (!mayBeOwn || own.IsHandedOver))
                 {
-                    // The caller may be the owner of an older one.
-                    if (latest.IsDecided && undecidedCount > 0) throw Refusal();
+                    // The caller may be the owner of an older one. After an error, that owner may correct the input
+                    // and decide, but has no result to roll for.
+                    if (latest.IsDecided && (isRoll ? openCount : undecidedCount) > 0) throw Refusal();
                     latest.IsHandedOver = true;
                     if (own != null) TakeLatest();
                     return latest;
@@ -762,7 +764,7 @@ namespace Cairn
                 while (at < inputs.Count && (inputs[at].Kind != input.Kind || inputs[at].Name != input.Name)) at++;
                 if (at < inputs.Count) inputs[at] = input;
                 else inputs.Add(input);
-                draft.IsOpen = true;
+                SetOpen(draft, true);
             }
 
             // Puts a draft into the library's context, to decide or roll.
@@ -770,6 +772,7 @@ namespace Cairn
             {
                 undecided.Remove(draft);
                 if (draft.IsBegun && !draft.IsDecided) undecidedCount--;
+                SetOpen(draft, false);
                 draft.IsDecided = true;
                 Resume(handle, draft);
                 if (loaded == draft) return;
@@ -783,8 +786,14 @@ namespace Cairn
             {
                 if (!draft.IsBegun) throw new CairnException(Status.Refused, "no evaluation was begun: call Begin");
                 isShared |= draft != latest;
-                draft.IsOpen = false;
+                SetOpen(draft, false);
                 if (loaded != draft || loadedBy != System.Threading.Thread.CurrentThread) Restart(handle, draft);
+            }
+
+            private void SetOpen(Draft draft, bool isOpen)
+            {
+                if (!draft.IsDecided && draft.IsOpen != isOpen) openCount += isOpen ? 1 : -1;
+                draft.IsOpen = isOpen;
             }
 
             private void Restart(Handle handle, Draft draft)

@@ -94,6 +94,53 @@ public static class Contract
         Decide(first, 1);
     }
 
+    // Only a caller of level 50 or more can get cheese.
+    private static bool RollsCheese(Rules rules)
+    {
+        return rules.RollBegun("cellar", 100).Drops.Any(drop => drop.Item == "cheese");
+    }
+
+    private static async Task DecideLater(Rules rules, long level)
+    {
+        await Task.Yield();
+        Decide(Begin(rules, level).Set("level", level), level);
+    }
+
+    // An async method decides, and its caller rolls.
+    private static void RollAfterError(Rules rules)
+    {
+        Throws<CairnException>(() => DecideLater(rules, 101).GetAwaiter().GetResult());
+        foreach (long level in new[] { 10, 60, 10, 60 })
+        {
+            DecideLater(rules, level).Wait();
+            if (RollsCheese(rules) != (level == 60)) throw new Exception("level " + level + " got another's loot");
+            // The owner of the failed evaluation may be correcting it.
+            if (level == 10) Throws<CairnException>(() => rules.Set("level", 100));
+            else Throws<CairnException>(() => rules.Decide());
+        }
+    }
+
+    // The owner of a corrected evaluation may still roll it.
+    private static void RollAfterCorrection(Rules rules)
+    {
+        Start(() =>
+        {
+            Throws<CairnException>(() => Begin(rules, 1).Set("level", 101));
+            rules.Set("level", 3);
+        }).Wait();
+        DecideLater(rules, 60).Wait();
+        DecideLater(rules, 60).Wait();
+        Throws<CairnException>(() => RollsCheese(rules));
+    }
+
+    // A caller keeps the evaluation that it has dropped, once the async method has decided its own.
+    private static void RollAfterDrop(Rules rules)
+    {
+        Begin(rules, 1).Set("first", 0).Set("took", 0).Set("share", 0);
+        DecideLater(rules, 60).Wait();
+        if (RollsCheese(rules)) throw new Exception("the roll is not that of the dropped evaluation");
+    }
+
     private static void SetDecimal(Rules rules)
     {
         Rules view = Begin(rules, 1).Set("first", 0).Set("took", 0);
@@ -146,6 +193,9 @@ public static class Contract
         Interleave(rules);
         SetDecimal(rules);
         using (Rules fresh = rules.Pinned()) Abandon(fresh);
+        using (Rules fresh = rules.Pinned()) RollAfterError(fresh);
+        using (Rules fresh = rules.Pinned()) RollAfterCorrection(fresh);
+        using (Rules fresh = rules.Pinned()) RollAfterDrop(fresh);
         using (Rules fresh = rules.Pinned())
         {
             // A caller's own open evaluation wins over that of another thread.

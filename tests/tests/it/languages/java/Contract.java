@@ -58,6 +58,45 @@ final class Contract {
         decide(first, 3);
     }
 
+    /** Only a caller of level 50 or more can get cheese. */
+    private static boolean rollsCheese(Rules rules) {
+        var drops = rules.rollBegun("cellar", 100, List.of()).drops();
+        return drops.stream().anyMatch(drop -> drop.item().equals("cheese"));
+    }
+
+    private static void decideElsewhere(Rules rules, long level) {
+        elsewhere(() -> decide(begin(rules, level).set("level", level), level));
+    }
+
+    /** One thread decides, and another rolls. */
+    private static void rollAfterError(Rules rules) {
+        elsewhere(() -> Safety.thrown(CairnException.class, () -> begin(rules, 1).set("level", 101)));
+        for (long level : List.of(10, 60, 10, 60)) {
+            decideElsewhere(rules, level);
+            elsewhere(() -> {
+                Safety.equal(level == 60, rollsCheese(rules));
+                // The owner of the failed evaluation may be correcting it.
+                Safety.thrown(CairnException.class, level == 10 ? () -> rules.set("level", 100) : rules::decide);
+                Safety.equal(level == 60, rollsCheese(rules));
+            });
+        }
+        // A thread that has rolled one evaluation must not get the next.
+        rollsCheese(rules);
+        decideElsewhere(rules, 10);
+        Safety.thrown(CairnException.class, () -> rollsCheese(rules));
+    }
+
+    /** The owner of a corrected evaluation may still roll it. */
+    private static void rollAfterCorrection(Rules rules) {
+        elsewhere(() -> {
+            Safety.thrown(CairnException.class, () -> begin(rules, 1).set("level", 101));
+            rules.set("level", 3);
+        });
+        decideElsewhere(rules, 60);
+        decideElsewhere(rules, 60);
+        Safety.thrown(CairnException.class, () -> rollsCheese(rules));
+    }
+
     private static long sharePaid(Rules view) {
         return view.decide().outcomes().getFirst().raw("share").getAsLong();
     }
@@ -101,6 +140,12 @@ final class Contract {
         oneCaller(rules);
         interleave(rules);
         setDecimal(rules);
+        try (Rules fresh = rules.pinned()) {
+            rollAfterError(fresh);
+        }
+        try (Rules fresh = rules.pinned()) {
+            rollAfterCorrection(fresh);
+        }
         try (Rules fresh = rules.pinned()) {
             // This may be a second decision or a hand-over.
             decide(begin(fresh, 1), 1);

@@ -30,10 +30,14 @@ final class Drafts {
         private boolean isDecided;
     }
 
-    /** The number of drafts that were begun and never decided. */
+    /** A thread's draft. One that it took beside an undecided draft is only for rolls. */
+    private record Claim(Draft draft, boolean isOnlyForRolls) {}
+
+    /** The number of drafts that were begun and never decided, and the number of these that are open. */
     private long undecidedCount;
+    private long openCount;
     /** Not a {@code ThreadLocal}, through which a server's threads would keep a plugin's classes loaded. */
-    private final Map<Thread, Draft> byThread = new WeakHashMap<>();
+    private final Map<Thread, Claim> byThread = new WeakHashMap<>();
     private Draft latest = new Draft();
     /** Whether the previous draft was open when {@link #latest} began, and whether it was also another thread's. */
     private boolean overlaps;
@@ -48,31 +52,37 @@ final class Drafts {
 
     Draft begin(Handle.Command begin, MemorySegment rules, Arena arena) throws Throwable {
         var draft = new Draft();
-        Draft previous = byThread.put(Thread.currentThread(), draft);
+        Claim previous = byThread.put(Thread.currentThread(), new Claim(draft, false));
         overlaps = latest.isOpen && !hasRefused;
-        overlapsOtherThread = overlaps && latest != previous;
+        overlapsOtherThread = overlaps && (previous == null || previous.draft != latest);
         hasRefused = false;
         latest = draft;
         unload();
         Native.check(begin.apply(rules, arena));
         draft.begin = begin;
         undecidedCount++;
-        draft.isOpen = true;
+        setOpen(draft, true);
         setLoaded(draft);
         return draft;
     }
 
     /** Returns the calling thread's draft, or the one that a sole caller has handed to it. */
-    Draft find() {
-        Draft own = byThread.get(Thread.currentThread());
+    Draft find(boolean isRoll) {
+        Claim claim = byThread.get(Thread.currentThread());
+        Draft own = claim == null ? null : claim.draft;
         if (own != null && own.isOpen || own == latest && !overlapsOtherThread) {
+            if (claim.isOnlyForRolls && !isRoll) {
+                throw refusal();
+            }
             return own;
         }
-        // The caller may be the owner of an older one.
-        boolean isTaken = latest.isDecided && undecidedCount > 0;
+        // The caller may be the owner of an older one. After an error, that owner may correct the input and decide, but
+        // has no result to roll for.
+        boolean isContested = latest.isDecided && undecidedCount > 0;
+        boolean isTaken = isContested && (!isRoll || openCount > 0);
         if (!isShared && !overlaps && !isTaken && (own == null || own.isHandedOver && latest.isOpen)) {
             latest.isHandedOver = true;
-            byThread.put(Thread.currentThread(), latest);
+            byThread.put(Thread.currentThread(), new Claim(latest, isContested));
             return latest;
         }
         throw refusal();
@@ -91,7 +101,7 @@ final class Drafts {
         resume(draft, rules, arena);
         Native.check(set.apply(rules, arena));
         draft.inputs.put(new Input(kind, name), set);
-        draft.isOpen = true;
+        setOpen(draft, true);
     }
 
     /** Puts a draft into the library's context, to decide or roll. */
@@ -99,6 +109,7 @@ final class Drafts {
         if (draft.begin != null && !draft.isDecided) {
             undecidedCount--;
         }
+        setOpen(draft, false);
         draft.isDecided = true;
         if (!resume(draft, rules, arena)) {
             for (Handle.Command set : draft.inputs.values()) {
@@ -119,13 +130,20 @@ final class Drafts {
             throw CairnException.refused("no evaluation was begun: call begin");
         }
         isShared |= draft != latest;
-        draft.isOpen = false;
+        setOpen(draft, false);
         if (loaded == draft && loadedBy == Thread.currentThread().threadId()) {
             return true;
         }
         unload();
         Native.check(draft.begin.apply(rules, arena));
         return false;
+    }
+
+    private void setOpen(Draft draft, boolean isOpen) {
+        if (!draft.isDecided && draft.isOpen != isOpen) {
+            openCount += isOpen ? 1 : -1;
+        }
+        draft.isOpen = isOpen;
     }
 
     private void setLoaded(Draft draft) {

@@ -318,7 +318,7 @@ public final class Rules implements AutoCloseable {
 
     /** Evaluates the rules on the context started by {@code begin}, with the player's pity counters. */
     public Answer decide(List<Miss> misses) {
-        return answerBegun(misses, (rules, _, pity, pityCount, out) ->
+        return answerBegun(false, misses, (rules, _, pity, pityCount, out) ->
                 (int) C.DECIDE.invokeExact(rules, pity, pityCount, out));
     }
 
@@ -330,7 +330,7 @@ public final class Rules implements AutoCloseable {
 
     /** Rolls a loot table. The context started by {@code begin} gives the seed and decides conditional entries. */
     public Answer rollBegun(String table, int count, List<Miss> misses) {
-        return answerBegun(misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL_BEGUN.invokeExact(
+        return answerBegun(true, misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL_BEGUN.invokeExact(
                 rules, Native.string(arena, table), Native.unsigned("count", count), pity, pityCount, out));
     }
 
@@ -416,13 +416,13 @@ public final class Rules implements AutoCloseable {
         });
     }
 
-    private Drafts.Draft draft() {
-        return bound != null ? bound : drafts.find();
+    private Drafts.Draft draft(boolean isRoll) {
+        return bound != null ? bound : drafts.find(isRoll);
     }
 
     private Rules input(Drafts.Kind kind, String name, Handle.Command set) {
         return locked((rules, arena) -> {
-            drafts.set(draft(), kind, name, set, rules, arena);
+            drafts.set(draft(false), kind, name, set, rules, arena);
             return this;
         });
     }
@@ -440,9 +440,9 @@ public final class Rules implements AutoCloseable {
                 throws Throwable;
     }
 
-    private Answer answerBegun(List<Miss> misses, Evaluation evaluation) {
+    private Answer answerBegun(boolean isRoll, List<Miss> misses, Evaluation evaluation) {
         return answer(misses, (rules, arena, pity, pityCount, out) -> {
-            drafts.load(draft(), rules, arena);
+            drafts.load(draft(isRoll), rules, arena);
             return evaluation.apply(rules, arena, pity, pityCount, out);
         });
     }
