@@ -144,6 +144,8 @@ pub(crate) const LAG_GRACE: Duration = Duration::from_secs(10);
 pub(crate) const STOPPED_GRACE: Duration = Duration::from_secs(30);
 /// Time for a stopped agent to return although it has missed nothing, as it does when its host reboots.
 pub(crate) const STOPPED_OVERDUE: Duration = Duration::from_secs(300);
+/// Time for a game to connect to its restarted agent, after another game has. An SDK tries twice a second.
+pub(crate) const RECONNECT_GRACE: Duration = Duration::from_secs(5);
 /// A change of leader briefly leaves none, or shows two until the former one is declared down.
 pub(crate) const ELECTION_GRACE: Duration = Duration::from_secs(25);
 /// Time for a change to become durable before it is reported as a problem.

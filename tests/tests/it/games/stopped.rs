@@ -122,3 +122,55 @@ async fn commands_name_a_host_with_another_games_directory_until_its_games_have_
     ensure!(restart(&mut cluster, &third).await? == json!([]));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_host_on_another_channel_is_reported_until_all_its_games_have_moved() -> Result<()> {
+    const BETA: &str = "hunt/beta";
+    let _slot = slot::take();
+    let mut cluster = cluster_with_baseline(&[]).await?;
+    cluster.add(Role::SeedsOnly, &[], &[&format!("CAIRN_CHANNELS={PROD}")]).await?;
+    let state = cluster.path("node-1");
+    let open = async |channel| eventually(async || Ok(Reader::open(&state, channel)?)).await;
+    let await_stopped = async |cluster: &Cluster, count: usize| {
+        eventually(async || {
+            let stopped = &cluster.status(0).await?["stopped"];
+            ensure!(items(stopped).len() == count, "{stopped}");
+            Ok(())
+        })
+        .await
+    };
+    let [first, second] = [open(PROD).await?, open(PROD).await?];
+    await_games(&cluster, 1, true).await?;
+    cluster.stop(1).await?;
+    cluster.agents[1].set_variable("CAIRN_CHANNELS", BETA);
+    cluster.start(1).await?;
+    cluster.release(BETA, "1.0.0").await?;
+
+    // One game moves, and the other misses a kill.
+    first.close();
+    let _first = open(BETA).await?;
+    cluster.cli(0)?.channel(PROD).ok("kill loot --reason test").await?;
+    let remedy = "restart all of those games with the new directory or channel";
+    // The finding takes 30 s, which is the fixture's timeout.
+    cairn_harness::eventually(async || {
+        let findings = cluster.status(0).await?["findings"].to_string();
+        assert_contains(&findings, &["agent_stopped", "no changes of hunt/prod", remedy])
+    })
+    .await?;
+
+    second.close();
+    let _second = open(BETA).await?;
+    await_stopped(&cluster, 0).await?;
+    await_finding(&cluster, "agent_stopped", &[]).await?;
+
+    let misconfigured = open(PROD).await?;
+    await_stopped(&cluster, 1).await?;
+    misconfigured.close();
+    await_stopped(&cluster, 0).await?;
+
+    cluster.stop(1).await?;
+    cluster.start(1).await?;
+    let unkill = cluster.cli(0)?.channel(PROD).json("unkill loot --reason test").await?;
+    ensure!(unkill.get("stopped").is_none(), "{unkill}");
+    Ok(())
+}

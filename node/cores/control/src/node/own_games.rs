@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::Control;
 use crate::host::{Facts, Host};
 use crate::report::StrandedGames;
+use crate::timing::RECONNECT_GRACE;
 
 /// The evidence that games of a channel run.
 #[derive(Clone, Copy, Debug)]
@@ -50,9 +51,43 @@ pub(super) struct Followers {
 impl Followers {
     /// Returns whether an agent with these settings and connections reaches the games, or has their successors.
     fn are_reached(&self, is_served: bool, directory: Option<&str>, now: Connections) -> bool {
-        let has_moved = self.directory.as_deref().is_some_and(|former| Some(former) != directory);
-        let have_followed = if directory.is_some() { now.in_shared } else { now.in_state };
-        is_served && (!has_moved || have_followed)
+        is_served && (!self.has_moved(directory) || uses_directory(directory, now))
+    }
+
+    /// Returns whether a game of another channel may have replaced them. In a former directory, they cannot show that
+    /// they still run, so it must then be of a channel that had no games.
+    fn may_be_replaced(&self, directory: Option<&str>, other: Connections, is_new: bool) -> bool {
+        if self.has_moved(directory) {
+            is_new && uses_directory(directory, other)
+        } else {
+            other.in_state || other.in_shared
+        }
+    }
+
+    fn has_moved(&self, directory: Option<&str>) -> bool {
+        self.directory.as_deref().is_some_and(|former| Some(former) != directory)
+    }
+}
+
+/// Returns whether a game is connected through `--games` or, without that, through the state directory.
+fn uses_directory(directory: Option<&str>, connections: Connections) -> bool {
+    if directory.is_some() { connections.in_shared } else { connections.in_state }
+}
+
+/// Tracks whether the games of a channel that is no longer served have moved to another.
+///
+/// Silence alone does not show that, because a suspended game cannot connect. It also takes a successor.
+#[derive(Clone, Copy, Debug, Default)]
+struct Migration {
+    /// The first time that a successor was connected, since a game last asked for the former channel.
+    since: Option<Time>,
+    is_complete: bool,
+}
+
+impl Migration {
+    fn observe(&mut self, is_requested: bool, has_successor: bool, now: Time) {
+        self.since = self.since.or(has_successor.then_some(now)).filter(|_| !is_requested);
+        self.is_complete = self.since.is_some_and(|since| now.since(since) >= RECONNECT_GRACE);
     }
 }
 
@@ -62,7 +97,23 @@ pub(super) struct OwnGames {
     /// The games that ran when this node began to stop.
     at_stop: Option<BTreeMap<String, Running>>,
     /// The games of earlier runs that this one does not reach.
-    pub(super) stranded: BTreeMap<String, Followers>,
+    unreached: BTreeMap<String, (Followers, Migration)>,
+    /// The channels that had games in earlier runs.
+    former_channels: BTreeSet<String>,
+}
+
+impl OwnGames {
+    pub(super) fn load(&mut self, followers: BTreeMap<String, Followers>) {
+        self.former_channels = followers.keys().cloned().collect();
+        let entry = |(channel, games)| (channel, (games, Migration::default()));
+        self.unreached = followers.into_iter().map(entry).collect();
+    }
+
+    /// Returns the unreached games that have not moved to another channel.
+    fn stranded(&self) -> impl Iterator<Item = (String, Followers)> {
+        let stranded = self.unreached.iter().filter(|(_, (_, migration))| !migration.is_complete);
+        stranded.map(|(channel, (games, _))| (channel.clone(), games.clone()))
+    }
 }
 
 /// The fields of a report that this module fills in.
@@ -93,19 +144,28 @@ impl Control {
         if replica.config().is_ephemeral {
             return report;
         }
-        self.own_games.stranded.retain(|channel, games| {
+        let OwnGames { unreached, former_channels, .. } = &mut self.own_games;
+        unreached.retain(|channel, (games, migration)| {
             let Followers { version, kills, .. } = *games;
             let stopped_ms = *games.stopped_ms.get_or_insert(facts.time_ms);
             let age = Duration::from_millis(facts.time_ms.saturating_sub(stopped_ms));
             let is_served = self.profile.channels.contains(channel);
-            let is_stranded = age.max(self.startup.waited(now)) < DOWN_RETENTION
-                && !games.are_reached(is_served, host.games_directory(), host.connections(channel));
-            if is_stranded {
+            let directory = host.games_directory();
+            if !is_served {
+                let has_successor = self.profile.channels.iter().any(|other| {
+                    let is_new = !former_channels.contains(other);
+                    games.may_be_replaced(directory, host.connections(other), is_new)
+                });
+                migration.observe(host.unserved_channels().contains(channel), has_successor, now);
+            }
+            let is_unreached = age.max(self.startup.waited(now)) < DOWN_RETENTION
+                && !games.are_reached(is_served, directory, host.connections(channel));
+            if is_unreached && !migration.is_complete {
                 report
                     .stranded
                     .insert(channel.clone(), StrandedGames { version, kills, stopped_ms });
             }
-            is_stranded
+            is_unreached
         });
         if facts.leaving {
             self.prepare_stop(host);
@@ -141,7 +201,7 @@ impl Control {
             })
         };
         let channels = self.profile.channels.iter().filter(|_| !replica.config().is_ephemeral);
-        channels.filter_map(of).chain(self.own_games.stranded.clone()).collect()
+        channels.filter_map(of).chain(self.own_games.stranded()).collect()
     }
 }
 
@@ -171,6 +231,50 @@ mod tests {
                 Followers { directory: directory_then, version: None, kills: 0, stopped_ms: None };
             let case = (former, is_served, directory, now);
             assert_eq!(games.are_reached(is_served, directory, now), are_reached, "{case:?}");
+        }
+    }
+
+    #[test]
+    fn after_a_change_of_directory_only_a_game_of_a_new_channel_is_a_successor() {
+        let none = Connections::default();
+        let state = Connections { in_state: true, ..none };
+        let shared = Connections { in_shared: true, ..none };
+        for (former, directory, other, is_new, expected) in [
+            (None, None, none, true, false),
+            (None, None, Connections { has_requests: true, ..none }, true, false),
+            (None, None, state, false, true),
+            (Some("/old"), Some("/old"), shared, false, true),
+            (Some("/old"), Some("/new"), shared, false, false),
+            (Some("/old"), Some("/new"), state, true, false),
+            (Some("/old"), Some("/new"), shared, true, true),
+        ] {
+            let directory_then = former.map(str::to_owned);
+            let games =
+                Followers { directory: directory_then, version: None, kills: 0, stopped_ms: None };
+            let case = (former, directory, other, is_new);
+            assert_eq!(games.may_be_replaced(directory, other, is_new), expected, "{case:?}");
+        }
+    }
+
+    #[test]
+    fn a_migration_needs_a_successor_and_five_seconds_without_a_game_of_the_former_channel() {
+        let mut migration = Migration::default();
+        for (seconds, is_requested, has_successor, is_complete) in [
+            (0, false, false, false),
+            (60, false, false, false),
+            // The successor connects before a game that has stayed.
+            (61, false, true, false),
+            (62, true, true, false),
+            (70, true, true, false),
+            (71, false, true, false),
+            (75, false, true, false),
+            // The successor's match has ended.
+            (76, false, false, true),
+            (90, true, true, false),
+        ] {
+            let now = Time::ZERO.plus(Duration::from_secs(seconds));
+            migration.observe(is_requested, has_successor, now);
+            assert_eq!(migration.is_complete, is_complete, "at {seconds} s");
         }
     }
 }

@@ -86,7 +86,7 @@ impl Control {
         let Saved { mut own, mut servers, departed, mut alarms, followers } =
             saved.unwrap_or_default();
         self.runs.saved.followers.clone_from(&followers);
-        self.own_games.stranded = followers;
+        self.own_games.load(followers);
         for channel in &self.profile.channels {
             let counter = Counter::resume(own.remove(channel).unwrap_or_default());
             self.runs.counters.insert(channel.clone(), counter);

@@ -138,9 +138,9 @@ fn stopped(status: &Status) -> Option<Finding> {
     });
     let mut fixes = Vec::new();
     fixes.extend((behind.is_some() || overdue.is_some()).then_some("start the agent there"));
-    fixes.extend(
-        returned.is_some().then_some("restore that setting, or restart the games with the new one"),
-    );
+    fixes.extend(returned.is_some().then_some(
+        "restore that setting, or restart all of those games with the new directory or channel",
+    ));
     let fix = format!(
         "{}; if you stop the games instead, this ends an hour after the stop",
         fixes.join("; ")
