@@ -133,6 +133,7 @@ impl Core {
 
     /// The view alone would not do: under heavy churn, it holds mostly members that have left themselves.
     fn leave(&mut self, fx: &mut Effects<'_>) {
+        self.retention.replicated.flush(fx);
         let peers: Vec<_> = self.overlay.membership.open_peers().collect();
         self.statuses.send_pending(&peers, true, fx);
         // The class of the status, which it must not overtake.
@@ -210,6 +211,7 @@ impl Core {
                 self.sync.sessions.repairs.expire(fx);
                 self.statuses.table.expire(fx.now);
                 self.statuses.expire_details();
+                self.retention.replicated.tick(fx);
                 let old_view: Vec<_> = self.overlay.view.up().collect();
                 let nearer =
                     self.overlay.view.optimize(self.own.node, self.overlay.membership.others(), fx);

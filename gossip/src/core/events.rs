@@ -144,6 +144,9 @@ impl Core {
         for (position, ready) in batches {
             let Ready { signed, batch, header, trace } = ready;
             let suppressed = self.events.log.append(&header, Some(fx.now));
+            if self.events.log.own_ids().any(|node| node == batch.stream.origin) {
+                self.retention.replicated.record_own_batch(position);
+            }
             fx.stats.delivered += suppressed.len() as u64;
             fx.stats.suppressed += suppressed.iter().filter(|copy| **copy).count() as u64;
             if (batch.stream.origin, batch.stream.incarnation.boot)

@@ -195,8 +195,7 @@ impl Core {
         let ages = Ages::recover(&recovered.log_ages, log.next_position());
         let is_new_node =
             era::of(log.lamport) == 0 && ages.oldest_age(0, Time::ZERO) < ESTABLISHED_AFTER;
-        let replicated =
-            ReplicationWatermark::recover(recovered.replicated_before, log.next_position());
+        let replicated = ReplicationWatermark::recover(recovered.replicated_before, &log);
         let unreplicated = replicated.expired_unreplicated(&log, epoch.horizon);
         let truncate_before = log.expire(epoch.horizon);
         let publisher = recover_publisher(own, epoch, &log, &own_contexts);

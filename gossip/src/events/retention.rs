@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::causality::vector::STREAMS_MAX;
 use crate::events::log::Log;
+use crate::interface::effects::{Done, Effects};
 use crate::interface::output::Write;
 use crate::records::dropped::Dropped;
 use crate::types::id::{Dot, Peer, Stream};
@@ -212,10 +213,18 @@ impl Gaps {
 /// The log position up to which this node's events are known to be replicated to another node.
 ///
 /// A node's stream incarnations form a chain, so a peer that has one event also has all earlier events.
+///
+/// The watermark is stored with the next write of the log. It gets a write of its own only if it has passed local
+/// events, which a later start would otherwise take for unreplicated.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReplicationWatermark {
     position: u64,
-    is_persisted: bool,
+    /// The position of the last write, if any.
+    stored: Option<u64>,
+    /// The position after the last local batch, unless that is below the stored position.
+    own_end: u64,
+    /// Whether the stored position was already stale at the last tick.
+    is_overdue: bool,
     /// The last time that another node was reachable, if ever.
     last_contact: Option<Time>,
 }
@@ -223,12 +232,15 @@ pub(crate) struct ReplicationWatermark {
 impl ReplicationWatermark {
     /// Restores the watermark. A log from a release that did not persist it counts as replicated, having had
     /// days to reach its peers.
-    pub(crate) fn recover(position: Option<u64>, next: u64) -> ReplicationWatermark {
-        ReplicationWatermark {
-            position: position.unwrap_or(next).min(next),
-            is_persisted: false,
-            last_contact: None,
-        }
+    pub(crate) fn recover(stored: Option<u64>, log: &Log) -> ReplicationWatermark {
+        let next = log.next_position();
+        let position = stored.unwrap_or(next).min(next);
+        let own_end = log.own_batches(position..next).last().map_or(0, |(last, ..)| last + 1);
+        ReplicationWatermark { position, stored, own_end, is_overdue: false, last_contact: None }
+    }
+
+    pub(crate) fn record_own_batch(&mut self, position: u64) {
+        self.own_end = position + 1;
     }
 
     pub(crate) fn record_contact(&mut self, now: Time) {
@@ -246,9 +258,7 @@ impl ReplicationWatermark {
     }
 
     pub(crate) fn advance(&mut self, position: u64) {
-        if position > self.position {
-            (self.position, self.is_persisted) = (position, false);
-        }
+        self.position = self.position.max(position);
     }
 
     /// Returns the position and event count of each unreplicated local batch below `horizon`. Such batches
@@ -261,8 +271,29 @@ impl ReplicationWatermark {
 
     /// Returns a write if the watermark has changed since the last call.
     pub(crate) fn take_write(&mut self) -> Option<Write> {
-        let is_dirty = !std::mem::replace(&mut self.is_persisted, true);
+        self.is_overdue = false;
+        let is_dirty = self.stored.replace(self.position) != Some(self.position);
         is_dirty.then_some(Write::Replicated { before: self.position })
+    }
+
+    /// Returns whether local events may lie between the stored position and the current one.
+    fn is_stale(&self) -> bool {
+        self.stored.is_some_and(|stored| stored < self.position.min(self.own_end))
+    }
+
+    /// Stores the watermark if it is stale.
+    pub(crate) fn flush(&mut self, fx: &mut Effects<'_>) {
+        if self.is_stale() {
+            fx.persist(self.take_write().into_iter().collect(), Done::Nothing);
+        }
+    }
+
+    /// Stores the watermark if it has been stale since the last tick. The delay saves a steady publisher the fsync.
+    pub(crate) fn tick(&mut self, fx: &mut Effects<'_>) {
+        if self.is_overdue {
+            self.flush(fx);
+        }
+        self.is_overdue = self.is_stale();
     }
 }
 

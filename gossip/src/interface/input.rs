@@ -124,7 +124,8 @@ pub enum Input {
         /// The complete, verified content.
         bytes: Bytes,
     },
-    /// The node is about to stop: it sends its last status and a [`crate::Body::Leave`] to every connected peer.
+    /// The node is about to stop: it stores which of its events are replicated, and sends its last status and a
+    /// [`crate::Body::Leave`] to every connected peer.
     Leaving,
     /// The shell has not read from its peers for this long, so their silence is no sign of failure.
     Stalled(Duration),

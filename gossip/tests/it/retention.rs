@@ -263,6 +263,85 @@ fn unreplicated_events_below_horizon_are_dead_lettered() {
     net.until(15_000, "agree", |net| net.vectors_agree() && net.roots_agree());
 }
 
+/// Stops node 1 until its events have expired everywhere, and returns the topics of its dead letters.
+fn dead_letters_after_absence(mut net: Net) -> Vec<String> {
+    let disk = net.crash(1);
+    net.input(2, epoch(6, 2));
+    net.run(50);
+    net.boot(1, disk);
+    net.blocked.clear();
+    net.until(15_000, "expired", |net| net.nodes[&1].disk.log.is_empty());
+    let batches = net.nodes[&1].disk.dead_letters.iter();
+    batches.map(|batch| batch.batch().unwrap().events[0].topic.clone()).collect()
+}
+
+fn publish_until_replicated(net: &mut Net, request: u64) {
+    let end = net.nodes[&1].disk.log.len() as u64 + 1;
+    net.publish(1, request, event("shared"), Level::Local);
+    net.until(5_000, "replicated", |net| net.nodes[&1].replica.replicated_before() >= end);
+}
+
+#[test]
+fn replicated_events_are_not_dead_lettered_after_a_graceful_stop() {
+    let mut net = joined(|_| {});
+    publish_until_replicated(&mut net, 1);
+    net.input(1, Input::Leaving);
+    net.run(10);
+    assert_eq!(dead_letters_after_absence(net), [""; 0]);
+}
+
+#[test]
+fn replicated_events_are_not_dead_lettered_after_a_crash_seconds_later() {
+    let mut net = joined(|_| {});
+    publish_until_replicated(&mut net, 1);
+    net.run(7_000);
+    assert_eq!(dead_letters_after_absence(net), [""; 0]);
+}
+
+#[test]
+fn confirmation_after_a_restart_is_stored() {
+    let mut net = joined(|_| {});
+    publish_until_replicated(&mut net, 1);
+    let disk = net.crash(1);
+    net.boot(1, disk);
+    net.until(15_000, "confirmed again", |net| net.nodes[&1].replica.replicated_before() == 1);
+    net.run(7_000);
+    assert_eq!(dead_letters_after_absence(net), [""; 0]);
+}
+
+#[test]
+fn unreplicated_events_are_dead_lettered_after_a_graceful_stop() {
+    let mut net = joined(|_| {});
+    publish_until_replicated(&mut net, 1);
+    net.partition(&[1], &[2, 3]);
+    net.publish(1, 2, event("alone"), Level::Local);
+    net.run(7_000);
+    net.input(1, Input::Leaving);
+    net.run(10);
+    assert_eq!(dead_letters_after_absence(net), ["alone"]);
+}
+
+#[test]
+fn only_a_publisher_that_has_paused_writes_the_watermark_on_its_own() {
+    let commits = |net: &Net| [1, 2, 3].map(|n| net.nodes[&n].disk.commits_count);
+    let mut net = joined(|_| {});
+    net.run(10_000);
+    let [publisher, second, third] = commits(&net);
+    for request in 0..20 {
+        net.publish(1, request, event("t"), Level::Local);
+        net.run(1_000);
+    }
+    assert_eq!(commits(&net), [publisher + 20, second + 20, third + 20]);
+    net.run(7_000);
+    let settled = [publisher + 21, second + 20, third + 20];
+    assert_eq!(commits(&net), settled);
+    // An idle node writes nothing, also when it stops.
+    net.run(120_000);
+    (1..=3).for_each(|n| net.input(n, Input::Leaving));
+    net.run(10);
+    assert_eq!(commits(&net), settled);
+}
+
 /// The join point lets the node's new consumers skip the backlog.
 #[test]
 fn joining_node_learns_join_point_before_catching_up() {

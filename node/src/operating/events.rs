@@ -120,8 +120,9 @@ struct ConsumersArgs {
 
 /// List, republish or discard dead-lettered events
 ///
-/// An agent dead-letters the events that it accepted while it was partitioned for longer than the retention
-/// period. The other nodes have expired that period, so these events are not delivered automatically.
+/// An agent that was partitioned or stopped for days dead-letters its events that no peer had confirmed. The
+/// other nodes have expired that period, so these events are not delivered automatically. Those accepted just before
+/// a crash, a partition or a stop without peers may have been delivered, and `--publish` would repeat them.
 #[derive(Debug, clap::Args)]
 #[command(before_help = DEAD_LETTER_EXAMPLES)]
 struct DeadLetterArgs {

@@ -23,6 +23,7 @@ pub(crate) struct Disk {
     lamport: u64,
     log_ages: Vec<(u64, Duration)>,
     replicated: Option<u64>,
+    pub(crate) commits_count: usize,
     pub(crate) dead_letters: Vec<SignedBatch>,
     pub(crate) notices: BTreeMap<(u8, String), Notice>,
     pub(crate) channels: BTreeMap<String, ChannelRecord>,

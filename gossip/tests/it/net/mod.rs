@@ -286,6 +286,7 @@ impl Net {
                 SimEvent::Synced(..) if self.hung_disk == Some(n) => {}
                 SimEvent::Synced(ticket, writes) => {
                     let disk = &mut self.nodes.get_mut(&n).unwrap().disk;
+                    disk.commits_count += 1;
                     writes.into_iter().for_each(|write| disk.apply(write));
                     self.input(n, Input::Persisted { ticket });
                 }

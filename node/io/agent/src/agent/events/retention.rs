@@ -59,8 +59,10 @@ impl LogProblem {
                 log.consumers, log.consumers_max
             ),
             LogProblem::DeadLetters => format!(
-                "{} events that this agent accepted while it was partitioned for days are \
-                 dead-lettered: `cairn events aside` lists them",
+                "{} events that this agent accepted are dead-lettered, because it has no record \
+                 that a peer stored them before they expired: `cairn events aside` lists them. \
+                 Those accepted just before a crash, a partition or a stop without peers may \
+                 have been delivered, and publishing them would repeat them",
                 log.set_aside
             ),
             LogProblem::ShortRetention => format!(
