@@ -2,7 +2,8 @@
 //!
 //! | free space | writes allowed |
 //! |---|---|
-//! | 8 MiB or more | all |
+//! | 128 MiB or more | all |
+//! | 8 MiB or more | all but the swap file, which gives its space back |
 //! | 1 MiB or more | records from peers and operators, and consumer cursors |
 //! | less | the live version's files for games; other writes wait for space, and reads continue |
 //!
@@ -13,12 +14,16 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use cairn_gossip::head::BUNDLE_BYTES_MAX;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-use crate::Store;
 use crate::dir::StateDir;
 use crate::error::StoreError;
+use crate::{Inner, Store};
 
+/// Free space that the swap file must leave. Images, machine code and files for games are written without a check of
+/// the space, so this holds the image and the files of the largest version.
+const SWAP_HEADROOM_BYTES: u64 = 2 * BUNDLE_BYTES_MAX;
 /// Free space that clients' events and versions must leave for control-plane records.
 const CLIENT_HEADROOM_BYTES: u64 = 8 << 20;
 /// Free space that every write must leave, because the database needs some to commit.
@@ -30,7 +35,7 @@ const RELEASE_BYTES: u64 = 64 << 10;
 
 const RESERVE: &str = "reserve";
 
-fn free_bytes(state: &Path) -> u64 {
+pub(super) fn free_bytes(state: &Path) -> u64 {
     match statvfs(state) {
         // Some file systems report no statistics.
         Ok(disk) if disk.f_blocks > 0 => disk.f_bavail.saturating_mul(disk.f_frsize),
@@ -38,9 +43,11 @@ fn free_bytes(state: &Path) -> u64 {
     }
 }
 
-/// Returns whether there is space for data that could also stay in memory.
-pub(super) fn has_spare_space(state: &Path) -> bool {
-    free_bytes(state) >= 2 * CLIENT_HEADROOM_BYTES
+/// Returns the space for data that could also stay in memory, beside a durable write of `claimed_bytes`. It is
+/// negative if such data must give space back.
+pub(super) fn spare_bytes(free_bytes: u64, claimed_bytes: u64) -> i64 {
+    let signed = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
+    signed(free_bytes) - signed(claimed_bytes.saturating_add(SWAP_HEADROOM_BYTES))
 }
 
 /// Deletes the reserve file if the disk is full. Call it at startup, before any write.
@@ -53,15 +60,14 @@ pub fn release_reserve(state: &Path) {
 
 impl StateDir {
     fn require_free(&self, needed_bytes: u64) -> Result<(), StoreError> {
-        let free_bytes = free_bytes(self.root());
+        self.require(needed_bytes, free_bytes(self.root()))
+    }
+
+    fn require(&self, needed_bytes: u64, free_bytes: u64) -> Result<(), StoreError> {
         if free_bytes >= needed_bytes {
             return Ok(());
         }
         Err(StoreError::Full { dir: self.root().to_owned(), free_bytes, needed_bytes })
-    }
-
-    pub(super) fn check_write_space(&self, bytes: usize) -> Result<(), StoreError> {
-        self.require_free(WRITE_HEADROOM_BYTES + bytes as u64)
     }
 
     /// Allocates the reserve file, if there is enough free space.
@@ -100,16 +106,35 @@ impl StateDir {
     }
 }
 
+impl Inner {
+    /// Takes space back from the swap file, and fails with [`StoreError::Full`] unless `bytes` then fit. Blocks on
+    /// disk I/O.
+    pub(super) fn make_room(&self, bytes: usize) -> Result<(), StoreError> {
+        self.swap.make_room();
+        self.dir.require_free(WRITE_HEADROOM_BYTES + bytes as u64)
+    }
+}
+
 impl Store {
     /// Fails with [`StoreError::Full`] or [`StoreError::Hung`] unless a client's event or version can be stored.
     pub fn check_space(&self, bytes: usize) -> Result<(), StoreError> {
-        self.inner.dir.require_free(CLIENT_HEADROOM_BYTES + bytes as u64)?;
+        self.require_available(CLIENT_HEADROOM_BYTES + bytes as u64)?;
         self.check_progress()
     }
 
     /// Fails with [`StoreError::Full`] unless there is space for a small record, such as a directive or
     /// cursor.
     pub fn check_record_space(&self) -> Result<(), StoreError> {
-        self.inner.dir.check_write_space(0)
+        self.require_available(WRITE_HEADROOM_BYTES)
+    }
+
+    /// Counts the swap file's space as free, and has the file adapt without waiting for it. The agent checks the space
+    /// at every poll, so the file also yields to other programs.
+    fn require_available(&self, needed_bytes: u64) -> Result<(), StoreError> {
+        let Inner { dir, swap, .. } = &*self.inner;
+        // In this order, space that is given back meanwhile is not missed.
+        let (swap_bytes, free_bytes) = (swap.used_bytes(), free_bytes(dir.root()));
+        swap.adapt_to(free_bytes);
+        dir.require(needed_bytes, free_bytes.saturating_add(swap_bytes))
     }
 }

@@ -317,7 +317,7 @@ impl Store {
     /// Returns the journal for a write that bypasses the [`Writer`]. After a commit that runs out of space the
     /// database refuses all others, which would stop the agent.
     fn journal_with_space(&self) -> Result<&Journal, StoreError> {
-        self.check_record_space().map(|()| &*self.inner.journal)
+        self.inner.make_room(0).map(|()| &*self.inner.journal)
     }
 
     /// Reads an envelope; `None` if it is not stored.

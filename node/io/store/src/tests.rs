@@ -1,6 +1,8 @@
 //! Recovery from crashes, torn writes and flipped bits.
 
 mod golden;
+#[cfg(target_os = "linux")]
+mod small_volume;
 mod wal;
 
 use std::fs;

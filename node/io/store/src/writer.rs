@@ -142,7 +142,7 @@ impl Inner {
             let group = match pending.next_group(wal.idle_timeout()) {
                 Ok(group) => group,
                 Err(reason) => {
-                    if self.check_free_space(&[]).is_ok() {
+                    if self.make_room(0).is_ok() {
                         wal.deactivate()?;
                     }
                     match reason {
@@ -152,7 +152,9 @@ impl Inner {
                 }
             };
             let mut is_reported = false;
-            while let Err(full) = self.check_free_space(&group) {
+            let bytes = group.iter().map(Persist::size_bytes).sum();
+            self.swap.claim(bytes);
+            while let Err(full) = self.make_room(bytes) {
                 if is_closing.load(Ordering::Relaxed) {
                     return Ok(());
                 }
@@ -162,12 +164,9 @@ impl Inner {
                 std::thread::park_timeout(DISK_POLL_INTERVAL);
             }
             self.write_group(&group, &mut wal)?;
+            self.swap.claim(0);
             done(CommitResult::Durable(group.into_iter().map(|one| one.ticket).collect()));
         }
-    }
-
-    fn check_free_space(&self, group: &[Persist]) -> Result<(), StoreError> {
-        self.dir.check_write_space(group.iter().map(Persist::size_bytes).sum())
     }
 
     /// Fsyncs the new files and their directories, commits the transaction that refers to them, and then
