@@ -165,10 +165,11 @@ impl Keys {
         }
         if is_full(self.idempotency_count) {
             let cutoff = self.idempotency.oldest(self.idempotency_count - keys_max) + 1;
-            self.idempotency.remove_older((cutoff, 0), |(dot, _)| {
+            for (dot, _) in self.idempotency.list_older((cutoff, 0)) {
                 self.idempotency_count -= 1;
                 displace(KeyKind::Idempotency, cutoff, &dot.stream);
-            });
+            }
+            self.idempotency.remove_older((cutoff, 0));
         }
         streams
     }
@@ -186,7 +187,8 @@ impl Keys {
 
     pub(crate) fn expire(&mut self, horizon: u32) {
         self.pools.iter_mut().for_each(|pool| pool.expire(horizon));
-        self.idempotency.remove_older((0, horizon), |_| self.idempotency_count -= 1);
+        self.idempotency_count -= self.idempotency.list_older((0, horizon)).count();
+        self.idempotency.remove_older((0, horizon));
         self.incomplete = self.incomplete.map(|epoch| epoch.filter(|epoch| *epoch >= horizon));
     }
 

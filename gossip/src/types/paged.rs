@@ -192,6 +192,13 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
         (nth * self.page_entries() + within).saturating_sub(self.skipped())
     }
 
+    /// Returns a lower and an upper bound of the partition point, at most a page apart. Reads no page.
+    pub fn partition_bounds(&self, is_before: impl Fn(&T) -> bool) -> (usize, usize) {
+        let nth = self.pages.partition_point(|(last, _)| is_before(last));
+        let start = |nth: usize| (nth * self.page_entries()).saturating_sub(self.skipped());
+        (start(nth), start(nth + 1).min(self.len()))
+    }
+
     fn with_page<R>(&self, nth: usize, read: impl FnOnce(&[T]) -> R) -> Option<R> {
         if nth == self.pages.len() {
             return Some(read(&self.tail));
@@ -243,6 +250,9 @@ mod tests {
                 for target in [0, step / 2, step, step + 1] {
                     let is_before = |entry: &usize| *entry < target;
                     prop_assert_eq!(paged.partition_point(is_before), model.partition_point(is_before));
+                    let (min, max) = paged.partition_bounds(is_before);
+                    prop_assert!((min..=max).contains(&model.partition_point(is_before)));
+                    prop_assert!(max - min <= page_entries.get().into());
                 }
             }
         }

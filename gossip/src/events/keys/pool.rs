@@ -12,7 +12,10 @@ use crate::types::paged::Paging;
 #[derive(Debug)]
 pub(super) struct Pool {
     paging: Paging,
+    /// Each entry lives as long as the use that added it, so both can be removed by their age, unread.
     first: Runs<FirstCopy>,
+    /// The few keys that were used again in a later epoch, and so outlive their first use. They hide those in `first`.
+    renewed: Runs<FirstCopy>,
     /// Index by stream, for serving the keys of evicted events to peers.
     uses: BTreeMap<Stream, Uses>,
     uses_count: usize,
@@ -20,8 +23,8 @@ pub(super) struct Pool {
 
 impl Pool {
     pub(super) fn new(paging: &Paging) -> Pool {
-        let first = Runs::new(paging.clone());
-        Pool { paging: paging.clone(), first, uses: BTreeMap::new(), uses_count: 0 }
+        let (first, renewed) = (Runs::new(paging.clone()), Runs::new(paging.clone()));
+        Pool { paging: paging.clone(), first, renewed, uses: BTreeMap::new(), uses_count: 0 }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -38,16 +41,20 @@ impl Pool {
         let uses = self.uses.entry(dot.stream).or_insert_with(|| Uses::new(&self.paging));
         uses.push(KeyUse { seq: dot.seq, position: copy.position, key });
         self.uses_count += 1;
-        let known = self.first.get(&key);
-        let first = known.map(|first| FirstCopy { epoch: first.epoch.max(copy.epoch), ..first });
-        if known.is_none() || known != first {
-            self.first.put(key, first.unwrap_or(copy));
+        let Some(known) = self.first(&key) else {
+            self.first.put(key, copy);
+            return None;
+        };
+        let first = FirstCopy { epoch: known.epoch.max(copy.epoch), ..known };
+        if first != known {
+            self.renewed.remove(BTreeMap::from([(key, known.position)]));
+            self.renewed.put(key, first);
         }
-        first
+        Some(first)
     }
 
     pub(super) fn first(&self, key: &KeyDigest) -> Option<FirstCopy> {
-        self.first.get(key)
+        self.renewed.get(key).or_else(|| self.first.get(key))
     }
 
     pub(super) fn list_after(&mut self, after: Dot, count_max: usize) -> Vec<KeyUse> {
@@ -81,16 +88,24 @@ impl Pool {
         };
         let shares: BTreeMap<u32, (usize, usize)> = by_epoch.into_iter().map(share).collect();
 
+        // In log order, every use before `position` goes. Only the others must be read, to remove their keys by name.
+        let floor = if self.uses.values().all(Uses::is_in_log_order) { position } else { 0 };
+        self.first.remove_older((floor, 0));
+        let (named_from, chunk_count) =
+            (floor.min(self.renewed.position_min()), self.first.run_entries());
+        let mut remove = |keys: BTreeMap<KeyDigest, u64>| {
+            self.renewed.remove(keys.clone());
+            self.first.remove(keys);
+        };
         let (mut streams, mut removed, mut cutoff) = (Vec::new(), BTreeMap::new(), position + 1);
         for ((stream, uses), (before, at)) in self.uses.iter_mut().zip(counts) {
             let (lost, all) = shares[&stream.incarnation.epoch];
             let count = before + (at * lost).div_ceil(all);
-            let next = uses.remove(count, |KeyUse { key, position, .. }| {
-                self.uses_count -= 1;
+            let next = uses.remove(count, named_from, |KeyUse { key, position, .. }| {
                 let latest: &mut u64 = removed.entry(key).or_default();
                 *latest = position.max(*latest);
-                if removed.len() >= self.first.run_entries() {
-                    self.first.remove(&std::mem::take(&mut removed));
+                if removed.len() >= chunk_count {
+                    remove(std::mem::take(&mut removed));
                 }
             });
             if next.is_some_and(|next| next <= position) {
@@ -98,22 +113,30 @@ impl Pool {
             }
             streams.extend((count > 0).then_some(*stream));
         }
-        self.first.remove(&removed);
+        remove(removed);
+        self.uses_count = self.uses.values().map(Uses::len).sum();
         (cutoff, streams)
     }
 
     /// Sorts the uses, and returns the highest position among the `count` oldest.
     fn last_position(&mut self, count: usize) -> u64 {
-        let mut oldest = Oldest::new(count);
-        for uses in self.uses.values_mut() {
-            uses.sort();
-            uses.add_positions(&mut oldest);
+        self.uses.values_mut().for_each(Uses::sort);
+        // Bisects for a position with fewer than `count` uses before it. The pages before it need not be read.
+        let bounds = |position| self.uses.values().map(move |uses| uses.estimate_before(position));
+        let floor = (0..u64::BITS).rev().fold(0, |floor, bit| {
+            let next = floor | 1 << bit;
+            if bounds(next).map(|(_, max)| max).sum::<usize>() < count { next } else { floor }
+        });
+        let mut oldest = Oldest::new(count - bounds(floor).map(|(min, _)| min).sum::<usize>());
+        for (uses, (skipped_count, _)) in self.uses.values().zip(bounds(floor)) {
+            uses.add_positions(skipped_count, &mut oldest);
         }
         oldest.last()
     }
 
     pub(super) fn expire(&mut self, horizon: u32) {
-        self.first.remove_older((0, horizon), |_| ());
+        self.first.remove_older((0, horizon));
+        self.renewed.remove_older((0, horizon));
         self.uses.retain(|stream, _| stream.incarnation.epoch >= horizon);
         self.uses_count = self.uses.values().map(Uses::len).sum();
     }

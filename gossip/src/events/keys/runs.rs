@@ -3,6 +3,9 @@
 //! New entries collect in a tail. A full tail is sorted and paged out as a *run*, with a Bloom filter, so that a new
 //! key rarely reads a page. Runs are never merged: keys leave in about the order in which they came, so old runs
 //! become empty by themselves.
+//!
+//! Old pages may be on a slow disk. So removal by age reads none, and every scan goes in the order of writing, which
+//! lets the kernel read ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,8 +39,10 @@ struct Run<V> {
     filter: Vec<Block>,
     /// Each page with a lower bound of its keys.
     pages: Vec<(KeyDigest, Page<V>)>,
-    /// Lower bounds of the positions and of the epochs.
+    /// Lower bounds of the positions and of the epochs. An entry below either counts as removed.
     oldest: (u64, u32),
+    /// Upper bounds of the positions and of the epochs.
+    newest: (u64, u32),
 }
 
 #[derive(Debug)]
@@ -45,12 +50,20 @@ pub(super) struct Runs<V> {
     paging: Paging,
     /// Its order does not depend on the hashes, so equal inputs give equal traces.
     tail: IndexMap<KeyDigest, V>,
-    /// Oldest first. A later entry hides an earlier one with its key.
+    /// Oldest first.
     runs: Vec<Run<V>>,
 }
 
 fn older(a: (u64, u32), b: (u64, u32)) -> (u64, u32) {
     (a.0.min(b.0), a.1.min(b.1))
+}
+
+fn newer(a: (u64, u32), b: (u64, u32)) -> (u64, u32) {
+    (a.0.max(b.0), a.1.max(b.1))
+}
+
+fn is_below(age: (u64, u32), (position, epoch): (u64, u32)) -> bool {
+    age.0 < position || age.1 < epoch
 }
 
 impl<V: Aged> Run<V> {
@@ -62,20 +75,34 @@ impl<V: Aged> Run<V> {
             .then(|| self.pages.partition_point(|(first, _)| first <= key).checked_sub(1))?
     }
 
-    /// Removes entries from one page, and the page itself if none is left.
+    fn read(&self, page: usize) -> impl Iterator<Item = (KeyDigest, V)> {
+        let entries = self.pages[page].1.read().into_iter().flatten();
+        entries.filter(|(_, value)| !is_below(value.age(), self.oldest))
+    }
+
+    fn values(&self) -> impl Iterator<Item = V> {
+        (0..self.pages.len()).flat_map(|page| self.read(page)).map(|(_, value)| value)
+    }
+
+    /// Removes entries from some pages, and those pages of which nothing is left.
     fn retain(
         &mut self,
-        index: usize,
+        pages: BTreeSet<usize>,
         paging: &Paging,
-        keeps: impl FnMut(&(KeyDigest, V)) -> bool,
+        mut keeps: impl FnMut(&(KeyDigest, V)) -> bool,
     ) {
-        let mut entries = self.pages[index].1.read().unwrap_or_default();
-        let count = entries.len();
-        entries.retain(keeps);
-        if entries.is_empty() {
-            self.pages.remove(index);
-        } else if entries.len() < count {
-            self.pages[index].1 = paging.store(&entries);
+        let mut emptied_count = 0;
+        for page in pages {
+            let page = page - emptied_count;
+            let mut entries = Vec::from_iter(self.read(page));
+            let count = entries.len();
+            entries.retain(&mut keeps);
+            if entries.is_empty() {
+                self.pages.remove(page);
+                emptied_count += 1;
+            } else if entries.len() < count {
+                self.pages[page].1 = paging.store(&entries);
+            }
         }
     }
 }
@@ -105,14 +132,14 @@ impl<V: Aged> Runs<V> {
         self.tail.get(key).copied().or_else(|| {
             let probe = self.probe(key);
             self.runs.iter().rev().find_map(|run| {
-                let entries = run.pages[run.find(key, &probe)?].1.read()?;
-                entries.into_iter().find(|(other, _)| other == key).map(|(_, value)| value)
+                run.read(run.find(key, &probe)?)
+                    .find(|(other, _)| other == key)
+                    .map(|(_, value)| value)
             })
         })
     }
 
-    /// Adds or replaces an entry. A replacement must have the same position and no lower epoch, so that it is never
-    /// removed before the entry that it hides.
+    /// Adds an entry, whose key must be absent.
     pub(super) fn put(&mut self, key: KeyDigest, value: V) {
         self.tail.insert(key, value);
         if self.tail.len() < self.run_entries() {
@@ -120,64 +147,69 @@ impl<V: Aged> Runs<V> {
         }
         let mut entries = Vec::from_iter(std::mem::take(&mut self.tail));
         entries.sort_unstable_by_key(|(key, _)| u128::from_be_bytes(*key));
-        let (mut filter, mut oldest) = (vec![Block::default(); self.blocks_count()], value.age());
+        let mut filter = vec![Block::default(); self.blocks_count()];
+        let (mut oldest, mut newest) = (value.age(), value.age());
         for (key, value) in &entries {
             let Probe(block, bits) = self.probe(key);
             filter[block].iter_mut().zip(bits).for_each(|(word, bit)| *word |= bit);
-            oldest = older(oldest, value.age());
+            (oldest, newest) = (older(oldest, value.age()), newer(newest, value.age()));
         }
         let pages = entries.chunks(self.paging.page_entries.get().into());
         let pages = pages.map(|page| (page[0].0, self.paging.store(&page.to_vec()))).collect();
-        self.runs.push(Run { filter, pages, oldest });
+        self.runs.push(Run { filter, pages, oldest, newest });
     }
 
     /// Removes each of these keys, unless its entry has a later position.
-    pub(super) fn remove(&mut self, keys: &BTreeMap<KeyDigest, u64>) {
+    pub(super) fn remove(&mut self, mut keys: BTreeMap<KeyDigest, u64>) {
         let Some(last) = keys.values().copied().max() else { return };
-        let keeps = |key: &KeyDigest, value: &V| keys.get(key).is_none_or(|at| value.age().0 > *at);
-        self.tail.retain(|key, value| value.age().0 > last || keeps(key, value));
-        for index in (0..self.runs.len()).rev() {
+        for (key, position) in &keys {
+            if self.tail.get(key).is_some_and(|value| value.age().0 <= *position) {
+                self.tail.swap_remove(key);
+            }
+        }
+        for index in 0..self.runs.len() {
             let run = &self.runs[index];
             if run.oldest.0 > last {
                 continue;
             }
             let pages =
                 BTreeSet::from_iter(keys.keys().filter_map(|key| run.find(key, &self.probe(key))));
-            for page in pages.into_iter().rev() {
-                self.runs[index].retain(page, &self.paging, |(key, value)| keeps(key, value));
-            }
+            // A key that was found is in no later run, where a false positive would cost a read.
+            self.runs[index].retain(pages, &self.paging, |(key, value)| {
+                keys.remove(key).is_none_or(|position| value.age().0 > position)
+            });
         }
         self.runs.retain(|run| !run.pages.is_empty());
     }
 
-    /// Removes the entries before `position` and those before `epoch`, and passes each to `removed`.
-    pub(super) fn remove_older(
-        &mut self,
-        (position, epoch): (u64, u32),
-        mut removed: impl FnMut(&V),
-    ) {
-        let is_older = |age: (u64, u32)| age.0 < position || age.1 < epoch;
-        let mut keeps = |value: &V| {
-            let is_removed = is_older(value.age());
-            is_removed.then(|| removed(value)).is_none()
-        };
-        self.tail.retain(|_, value| keeps(value));
-        for run in self.runs.iter_mut().filter(|run| is_older(run.oldest)) {
-            for page in (0..run.pages.len()).rev() {
-                run.retain(page, &self.paging, |(_, value)| keeps(value));
-            }
-            run.oldest = (run.oldest.0.max(position), run.oldest.1.max(epoch));
-        }
-        self.runs.retain(|run| !run.pages.is_empty());
+    /// Removes the entries before a position and those before an epoch. Reads no page.
+    pub(super) fn remove_older(&mut self, bounds: (u64, u32)) {
+        self.tail.retain(|_, value| !is_below(value.age(), bounds));
+        self.runs.retain_mut(|run| {
+            run.oldest = newer(run.oldest, bounds);
+            !is_below(run.newest, bounds)
+        });
     }
 
-    /// Returns the highest position among the `count` oldest entries. No entry may have been replaced.
+    /// Returns the values that [`Runs::remove_older`] would remove.
+    pub(super) fn list_older(&self, bounds: (u64, u32)) -> impl Iterator<Item = V> {
+        let runs = self.runs.iter().filter(move |run| is_below(run.oldest, bounds));
+        let values = runs.flat_map(Run::values).chain(self.tail.values().copied());
+        values.filter(move |value| is_below(value.age(), bounds))
+    }
+
+    /// Returns a lower bound of the positions. Reads no page.
+    pub(super) fn position_min(&self) -> u64 {
+        let tail = self.tail.values().map(|value| value.age().0);
+        self.runs.iter().map(|run| run.oldest.0).chain(tail).min().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the highest position among the `count` oldest entries.
     pub(super) fn oldest(&self, count: usize) -> u64 {
         let mut oldest = Oldest::new(count);
         for run in &self.runs {
             if oldest.wants(run.oldest.0) {
-                let entries = run.pages.iter().filter_map(|(_, page)| page.read()).flatten();
-                entries.for_each(|(_, value)| oldest.add(value.age().0));
+                run.values().for_each(|value| oldest.add(value.age().0));
             }
         }
         self.tail.values().for_each(|value| oldest.add(value.age().0));

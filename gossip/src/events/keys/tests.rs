@@ -1,6 +1,6 @@
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex};
 
 use cairn_merkle::Digest;
 use proptest::prelude::*;
@@ -9,17 +9,20 @@ use super::*;
 use crate::types::id::{Incarnation, NodeId};
 use crate::types::paged::{Page, Swap};
 
-/// A swap that can refuse writes and fail reads.
+/// A swap that records its reads, and can refuse writes and fail reads.
 #[derive(Debug, Default)]
 struct Disk {
     is_full: AtomicBool,
     is_broken: AtomicBool,
     has_failed: AtomicBool,
     pages_count: AtomicUsize,
+    writes_count: AtomicUsize,
+    /// Each page by its place in the order of writing.
+    reads: Mutex<Vec<usize>>,
 }
 
 #[derive(Debug)]
-struct DiskPage(Arc<Disk>, Vec<u8>);
+struct DiskPage(Arc<Disk>, Vec<u8>, usize);
 
 impl Swap for Disk {
     fn write(self: Arc<Self>, page: &[u8]) -> Option<Arc<dyn Page>> {
@@ -27,12 +30,14 @@ impl Swap for Disk {
             return None;
         }
         self.pages_count.fetch_add(1, Relaxed);
-        Some(Arc::new(DiskPage(self, page.to_vec())))
+        let number = self.writes_count.fetch_add(1, Relaxed);
+        Some(Arc::new(DiskPage(self, page.to_vec(), number)))
     }
 }
 
 impl Page for DiskPage {
     fn read(&self) -> Option<Vec<u8>> {
+        self.0.reads.lock().unwrap().push(self.2);
         let is_broken = self.0.is_broken.load(Relaxed);
         self.0.has_failed.fetch_or(is_broken, Relaxed);
         (!is_broken).then(|| self.1.clone())
@@ -222,7 +227,7 @@ fn an_index_at_its_limit_takes_no_more_pages() {
     let page_entries = NonZeroU16::new(16).unwrap();
     let mut keys = Keys::new(&Paging { page_entries, swap: Some(disk.clone()) });
     for seq in 1..5_000_u64 {
-        let key = *Digest::of(&seq.to_le_bytes()).0.first_chunk().unwrap();
+        let key = numbered(seq);
         let dot = Dot { stream: stream(0), seq };
         assert_eq!(keys.insert((KeyKind::Forwarded, key), dot, (seq, 0)), None);
         keys.insert_published(key, dot, seq);
@@ -230,6 +235,81 @@ fn an_index_at_its_limit_takes_no_more_pages() {
     }
     // Each of the three lists has pages of ten keys, and two of them have a tail of up to 100.
     assert!((130..190).contains(&disk.pages_count.load(Relaxed)), "{disk:?}");
+}
+
+impl Disk {
+    /// Returns the pages that `action` reads. A repeated read would hit the page cache, and is left out.
+    fn cold_reads(&self, action: impl FnOnce()) -> Vec<usize> {
+        self.reads.lock().unwrap().clear();
+        action();
+        let mut seen = std::collections::BTreeSet::new();
+        self.reads.lock().unwrap().drain(..).filter(|page| seen.insert(*page)).collect()
+    }
+}
+
+fn numbered(seq: u64) -> KeyDigest {
+    *Digest::of(&seq.to_le_bytes()).0.first_chunk().unwrap()
+}
+
+/// Returns an index of 10,000 keys, in pages of 20 and runs of 400. The first 3,000 are of epoch 0.
+fn large_index(kind: KeyKind, position: impl Fn(u64) -> u64) -> (Keys, Arc<Disk>) {
+    let disk = Arc::new(Disk::default());
+    let page_entries = NonZeroU16::new(32).unwrap();
+    let mut keys = Keys::new(&Paging { page_entries, swap: Some(disk.clone()) });
+    for seq in 0..10_000 {
+        let dot = Dot { stream: stream(if seq < 3_000 { 0 } else { 2 }), seq };
+        match kind {
+            KeyKind::Idempotency => keys.insert_published(numbered(seq), dot, position(seq)),
+            _ => _ = keys.insert((kind, numbered(seq)), dot, (position(seq), 0)),
+        }
+    }
+    (keys, disk)
+}
+
+#[track_caller]
+fn assert_first_kept(keys: &Keys, first: u64) {
+    let is_kept =
+        |key| keys.first((KeyKind::Event, key)).is_some() || keys.published(&key).is_some();
+    assert!((0..10_000).filter(|seq| is_kept(numbered(*seq))).eq(first..10_000));
+}
+
+#[test]
+fn expiry_of_event_keys_reads_no_page() {
+    let (mut keys, disk) = large_index(KeyKind::Event, |seq| seq / 10);
+    assert_eq!(disk.cold_reads(|| keys.expire(1)), [0_usize; 0]);
+    assert_eq!(disk.pages_count.load(Relaxed), 7_000 / 20 + 18 * 20);
+    assert_first_kept(&keys, 3_000);
+}
+
+#[test]
+fn displacement_reads_only_the_pages_at_its_cutoff() {
+    let (mut keys, disk) = large_index(KeyKind::Event, |seq| seq / 10);
+    for first in [2_105, 4_567, 7_001] {
+        let reads = disk.cold_reads(|| _ = keys.limit(10_000 - first));
+        // Up to three pages of each stream, and one for each key of the last batch.
+        assert!(reads.len() <= 16, "{reads:?}");
+        assert_first_kept(&keys, first as u64);
+    }
+}
+
+#[test]
+fn displacement_of_a_gap_reads_runs_forwards() {
+    let (mut keys, disk) = large_index(KeyKind::Event, |_| 7);
+    let reads = disk.cold_reads(|| _ = keys.limit(8_000));
+    // The 20 pages of each run are written after those of its uses.
+    let runs = Vec::from_iter(reads.into_iter().filter(|page| page % 40 >= 20));
+    assert_eq!(runs, Vec::from_iter((0..200).filter(|page| page % 40 >= 20)));
+    assert_first_kept(&keys, 2_000);
+}
+
+#[test]
+fn idempotency_keys_are_counted_forwards_and_never_rewritten() {
+    let (mut keys, disk) = large_index(KeyKind::Idempotency, |seq| seq / 10);
+    assert_eq!(disk.cold_reads(|| keys.expire(1)), Vec::from_iter(0..160));
+    assert_first_kept(&keys, 3_000);
+    assert_eq!(disk.cold_reads(|| _ = keys.limit(5_000)), Vec::from_iter(140..260));
+    assert_first_kept(&keys, 5_000);
+    assert_eq!(disk.writes_count.load(Relaxed), 500);
 }
 
 fn dot(seq: u8) -> Dot {

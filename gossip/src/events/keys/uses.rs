@@ -71,8 +71,21 @@ impl Uses {
         found
     }
 
-    pub(super) fn add_positions(&self, oldest: &mut Oldest) {
-        for KeyUse { position, .. } in self.latest.iter() {
+    pub(super) fn is_in_log_order(&self) -> bool {
+        self.is_in_log_order
+    }
+
+    /// Returns a lower and an upper bound of the number of uses before a position. Reads no page.
+    pub(super) fn estimate_before(&self, position: u64) -> (usize, usize) {
+        match self.is_in_log_order {
+            true => self.latest.partition_bounds(|one| one.position < position),
+            false => (0, self.latest.len()),
+        }
+    }
+
+    /// Adds the positions of all uses but the first `skipped_count`.
+    pub(super) fn add_positions(&self, skipped_count: usize, oldest: &mut Oldest) {
+        for KeyUse { position, .. } in (skipped_count..).map_while(|index| self.latest.get(index)) {
             if self.is_in_log_order && !oldest.wants(position) {
                 break;
             }
@@ -85,7 +98,8 @@ impl Uses {
     /// removed to be in order too.
     pub(super) fn count_before(&self, position: u64) -> usize {
         let is_before = |index| self.latest.get(index).is_some_and(|one| one.position < position);
-        let (mut base, mut size) = (0, self.latest.len());
+        let (mut base, end) = self.estimate_before(position);
+        let mut size = end - base;
         while size > 1 {
             base += if is_before(base + size / 2) { size / 2 } else { 0 };
             size -= size / 2;
@@ -95,9 +109,18 @@ impl Uses {
         count
     }
 
-    /// Removes the first `count` uses, and passes each to `removed`. Returns the position of the next.
-    pub(super) fn remove(&mut self, count: usize, removed: impl FnMut(KeyUse)) -> Option<u64> {
-        (0..count).map_while(|_| self.latest.pop_front_if(|_| true)).for_each(removed);
+    /// Removes the first `count` uses. Passes those from position `from` on to `removed`, and reads no
+    /// earlier page. Returns the position of the next use.
+    pub(super) fn remove(
+        &mut self,
+        count: usize,
+        from: u64,
+        removed: impl FnMut(KeyUse),
+    ) -> Option<u64> {
+        let unread_count = self.estimate_before(from).0.min(count);
+        (0..unread_count).for_each(|_| self.latest.drop_front());
+        let read = (unread_count..count).map_while(|_| self.latest.pop_front_if(|_| true));
+        read.filter(|one| one.position >= from).for_each(removed);
         let next = self.latest.get(0).map(|one| one.position);
         self.latest.clear_cache();
         next
