@@ -12,6 +12,7 @@ use std::marker::PhantomData;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -84,6 +85,29 @@ impl<T: DeserializeOwned> Swapped<T> {
 
     pub fn length_bytes(&self) -> usize {
         self.length_bytes
+    }
+}
+
+impl<T: DeserializeOwned> Swapped<(Bytes, T)> {
+    /// Searches the bytes, and decodes the rest of the page only if `search` finds something.
+    pub(crate) fn search<R>(&self, search: impl FnOnce(&[u8]) -> Option<R>) -> Option<(R, T)> {
+        let page = self.page.read()?;
+        let (bytes, rest) = postcard::take_from_bytes(&page).ok()?;
+        Some((search(bytes)?, postcard::from_bytes(rest).ok()?))
+    }
+}
+
+impl<T: DeserializeOwned> Swapped<Vec<T>> {
+    /// Decodes one entry at a time. A page of batch headers has 100,000 strings, which are slow to allocate at once.
+    fn read_entries(&self) -> Option<impl Iterator<Item = T> + use<T>> {
+        let page = self.page.read()?;
+        let (count, rest) = postcard::take_from_bytes::<usize>(&page).ok()?;
+        let mut offset = page.len() - rest.len();
+        Some((0..count).map_while(move |_| {
+            let (entry, rest) = postcard::take_from_bytes(&page[offset..]).ok()?;
+            offset = page.len() - rest.len();
+            Some(entry)
+        }))
     }
 }
 
@@ -175,8 +199,13 @@ impl<T: Clone + Serialize + DeserializeOwned> Paged<T> {
     /// Returns the entries in order, and frees each page once it is read.
     pub fn into_entries(self) -> impl Iterator<Item = T> {
         let skipped = self.skipped();
-        let pages = self.pages.into_iter().map(|(_, page)| page.read()).chain([Some(self.tail)]);
-        pages.map_while(|page| page).flatten().skip(skipped)
+        let pages = self.pages.into_iter().map(|(_, page)| page.read_entries());
+        // Nothing follows a page that cannot be read.
+        let entries = pages.flat_map(|page| {
+            let failure = page.is_none().then_some(None);
+            page.into_iter().flatten().map(Some).chain(failure)
+        });
+        entries.chain(self.tail.into_iter().map(Some)).map_while(|entry| entry).skip(skipped)
     }
 
     /// Frees the decoded pages of a queue that is rarely read.
@@ -247,6 +276,7 @@ mod tests {
                 }
                 prop_assert_eq!(paged.len(), model.len());
                 prop_assert!(paged.iter().eq(model.iter().copied()));
+                prop_assert!(paged.clone().into_entries().eq(model.iter().copied()));
                 for target in [0, step / 2, step, step + 1] {
                     let is_before = |entry: &usize| *entry < target;
                     prop_assert_eq!(paged.partition_point(is_before), model.partition_point(is_before));

@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use indexmap::IndexMap;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -20,8 +21,12 @@ use crate::types::paged::{Paging, Swapped};
 /// A block of a filter is one cache line. At 16 bits for each key, one lookup in a thousand is a false positive.
 const KEYS_PER_BLOCK: usize = 32;
 
-type Block = [u64; 8];
-type Page<V> = Swapped<Vec<(KeyDigest, V)>>;
+#[derive(Clone, Copy, Debug, Default)]
+#[repr(align(64))]
+struct Block([u64; 8]);
+
+/// The keys, then their values. So a false positive decodes nothing.
+type Page<V> = Swapped<(Bytes, Vec<V>)>;
 
 /// A value that is removed by its age.
 pub(super) trait Aged: Copy + Serialize + DeserializeOwned {
@@ -66,18 +71,35 @@ fn is_below(age: (u64, u32), (position, epoch): (u64, u32)) -> bool {
     age.0 < position || age.1 < epoch
 }
 
+fn store<V: Aged>(entries: &[(KeyDigest, V)], paging: &Paging) -> Page<V> {
+    let (keys, values): (Vec<KeyDigest>, Vec<V>) = entries.iter().copied().unzip();
+    paging.store(&(keys.into_flattened().into(), values))
+}
+
 impl<V: Aged> Run<V> {
-    /// Returns the index of the page that may have a key.
-    fn find(&self, key: &KeyDigest, Probe(block, bits): &Probe) -> Option<usize> {
-        let missing =
-            self.filter[*block].iter().zip(bits).fold(0, |all, (has, bit)| all | bit & !has);
-        (missing == 0)
-            .then(|| self.pages.partition_point(|(first, _)| first <= key).checked_sub(1))?
+    /// Every new key asks every run, so this is the hottest code of a start.
+    #[inline]
+    fn may_have(&self, Probe(block, bits): &Probe) -> bool {
+        let words = self.filter[*block].0.iter().zip(&bits.0);
+        words.fold(0, |missing, (has, bit)| missing | bit & !has) == 0
     }
 
-    fn read(&self, page: usize) -> impl Iterator<Item = (KeyDigest, V)> {
-        let entries = self.pages[page].1.read().into_iter().flatten();
-        entries.filter(|(_, value)| !is_below(value.age(), self.oldest))
+    /// Returns the index of the only page that can have a key.
+    fn find(&self, key: &KeyDigest) -> Option<usize> {
+        self.pages.partition_point(|(first, _)| first <= key).checked_sub(1)
+    }
+
+    fn get(&self, key: &KeyDigest) -> Option<V> {
+        let search = |keys: &[u8]| keys.as_chunks().0.binary_search(key).ok();
+        let (index, values) = self.pages[self.find(key)?].1.search(search)?;
+        values.get(index).copied().filter(|value| !is_below(value.age(), self.oldest))
+    }
+
+    fn read(&self, page: usize) -> Vec<(KeyDigest, V)> {
+        let (keys, values) = self.pages[page].1.read().unwrap_or_default();
+        let mut entries = Vec::from_iter(keys.as_chunks().0.iter().copied().zip(values));
+        entries.retain(|(_, value)| !is_below(value.age(), self.oldest));
+        entries
     }
 
     fn values(&self) -> impl Iterator<Item = V> {
@@ -94,14 +116,14 @@ impl<V: Aged> Run<V> {
         let mut emptied_count = 0;
         for page in pages {
             let page = page - emptied_count;
-            let mut entries = Vec::from_iter(self.read(page));
+            let mut entries = self.read(page);
             let count = entries.len();
             entries.retain(&mut keeps);
             if entries.is_empty() {
                 self.pages.remove(page);
                 emptied_count += 1;
             } else if entries.len() < count {
-                self.pages[page].1 = paging.store(&entries);
+                self.pages[page].1 = store(&entries, paging);
             }
         }
     }
@@ -125,17 +147,14 @@ impl<V: Aged> Runs<V> {
     fn probe(&self, key: &KeyDigest) -> Probe {
         let key = u128::from_le_bytes(*key);
         let block = (key >> 64) as u64 % self.blocks_count() as u64;
-        Probe(block as usize, std::array::from_fn(|word| 1 << (key as u64 >> (6 * word) & 63)))
+        let bits = std::array::from_fn(|word| 1 << (key as u64 >> (6 * word) & 63));
+        Probe(block as usize, Block(bits))
     }
 
     pub(super) fn get(&self, key: &KeyDigest) -> Option<V> {
         self.tail.get(key).copied().or_else(|| {
             let probe = self.probe(key);
-            self.runs.iter().rev().find_map(|run| {
-                run.read(run.find(key, &probe)?)
-                    .find(|(other, _)| other == key)
-                    .map(|(_, value)| value)
-            })
+            self.runs.iter().rev().filter(|run| run.may_have(&probe)).find_map(|run| run.get(key))
         })
     }
 
@@ -151,11 +170,11 @@ impl<V: Aged> Runs<V> {
         let (mut oldest, mut newest) = (value.age(), value.age());
         for (key, value) in &entries {
             let Probe(block, bits) = self.probe(key);
-            filter[block].iter_mut().zip(bits).for_each(|(word, bit)| *word |= bit);
+            filter[block].0.iter_mut().zip(bits.0).for_each(|(word, bit)| *word |= bit);
             (oldest, newest) = (older(oldest, value.age()), newer(newest, value.age()));
         }
         let pages = entries.chunks(self.paging.page_entries.get().into());
-        let pages = pages.map(|page| (page[0].0, self.paging.store(&page.to_vec()))).collect();
+        let pages = pages.map(|page| (page[0].0, store(page, &self.paging))).collect();
         self.runs.push(Run { filter, pages, oldest, newest });
     }
 
@@ -172,8 +191,8 @@ impl<V: Aged> Runs<V> {
             if run.oldest.0 > last {
                 continue;
             }
-            let pages =
-                BTreeSet::from_iter(keys.keys().filter_map(|key| run.find(key, &self.probe(key))));
+            let candidates = keys.keys().filter(|key| run.may_have(&self.probe(key)));
+            let pages = BTreeSet::from_iter(candidates.filter_map(|key| run.find(key)));
             // A key that was found is in no later run, where a false positive would cost a read.
             self.runs[index].retain(pages, &self.paging, |(key, value)| {
                 keys.remove(key).is_none_or(|position| value.age().0 > position)
