@@ -16,7 +16,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use cairn_gossip::paged::{Page, Swap};
-use cairn_merkle::Digest;
 
 use crate::error::StoreError;
 use crate::free_space::{free_bytes, spare_bytes};
@@ -82,15 +81,18 @@ struct SwappedPage {
 #[derive(Debug)]
 enum Place {
     Memory(Arc<[u8]>),
-    File { offsets: Box<[u64]>, length_bytes: usize, checksum: Option<[u8; 8]> },
+    File { offsets: Box<[u64]>, length_bytes: usize, checksum: u32 },
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn checksum_of(page: &[u8]) -> Option<[u8; 8]> {
-    Digest::of(page).0.first_chunk().copied()
+/// A CRC detects a disk's faults, and is several times faster than a digest.
+fn checksum_of(page: &[u8]) -> u32 {
+    let mut crc = flate2::Crc::new();
+    crc.update(page);
+    crc.sum()
 }
 
 impl Pages {
