@@ -2,7 +2,7 @@
 //!
 //! | free space | writes allowed |
 //! |---|---|
-//! | 128 MiB or more | all |
+//! | 32 MiB and twice the stored versions' size, or more | all |
 //! | 8 MiB or more | all but the swap file, which gives its space back |
 //! | 1 MiB or more | records from peers and operators, and consumer cursors |
 //! | less | the live version's files for games; other writes wait for space, and reads continue |
@@ -21,9 +21,9 @@ use crate::dir::StateDir;
 use crate::error::StoreError;
 use crate::{Inner, Store};
 
-/// Free space that the swap file must leave. Images, machine code and files for games are written without a check of
-/// the space, so this holds the image and the files of the largest version.
-const SWAP_HEADROOM_BYTES: u64 = 2 * BUNDLE_BYTES_MAX;
+/// Free space that the swap file must leave beside small versions, for the writes that do not check the space: images,
+/// machine code and files for games. It is a guess, many times their usual size.
+const SWAP_HEADROOM_BYTES: u64 = 32 << 20;
 /// Free space that clients' events and versions must leave for control-plane records.
 const CLIENT_HEADROOM_BYTES: u64 = 8 << 20;
 /// Free space that every write must leave, because the database needs some to commit.
@@ -45,9 +45,12 @@ pub(super) fn free_bytes(state: &Path) -> u64 {
 
 /// Returns the space for data that could also stay in memory, beside a durable write of `claimed_bytes`. It is
 /// negative if such data must give space back.
-pub(super) fn spare_bytes(free_bytes: u64, claimed_bytes: u64) -> i64 {
+///
+/// A version's image and its files for games each take about its size, which is at most `content_bytes`.
+pub(super) fn spare_bytes(free_bytes: u64, claimed_bytes: u64, content_bytes: u64) -> i64 {
     let signed = |bytes| i64::try_from(bytes).unwrap_or(i64::MAX);
-    signed(free_bytes) - signed(claimed_bytes.saturating_add(SWAP_HEADROOM_BYTES))
+    let headroom_bytes = SWAP_HEADROOM_BYTES + 2 * content_bytes.min(BUNDLE_BYTES_MAX);
+    signed(free_bytes) - signed(claimed_bytes.saturating_add(headroom_bytes))
 }
 
 /// Deletes the reserve file if the disk is full. Call it at startup, before any write.

@@ -116,6 +116,7 @@ impl Store {
         sync_dir(dir.root())?;
         dir.ensure_reserve()?;
         let (bundles, blobs) = dir.recover(open)?;
+        swap.add_content(blobs.values().map(|bytes| *bytes as usize).sum());
         let replica = cairn_gossip::Recovered {
             node,
             former_ids: recorded.meta.former_ids,

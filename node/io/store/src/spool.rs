@@ -10,18 +10,20 @@ use crate::Store;
 use crate::content::{Kind, read, remove_if_exists};
 use crate::dir::{StateDir, write_new};
 use crate::error::StoreError;
+use crate::swap::SwapFile;
 
 /// Fsynced files in `tmp/`. The writer moves them into the store with the [`crate::Persist`] that carries
 /// them; dropping the spool removes them. All methods block on disk I/O.
 #[derive(Debug)]
 pub struct Spool {
     dir: Arc<StateDir>,
+    swap: Arc<SwapFile>,
     files: Vec<(Digest, PathBuf)>,
 }
 
 impl Store {
     pub fn spool(&self) -> Spool {
-        Spool { dir: self.inner.dir.clone(), files: Vec::new() }
+        Spool { dir: self.inner.dir.clone(), swap: self.inner.swap.clone(), files: Vec::new() }
     }
 }
 
@@ -35,7 +37,11 @@ impl Spool {
         let is_stored = matches!(read(stored.clone()), Ok(Some(stored)) if stored == bytes);
         match is_stored && fs::hard_link(&stored, &path).is_ok() {
             true => Ok(()),
-            false => write_new(&path, bytes),
+            false => {
+                self.swap.add_content(bytes.len());
+                self.swap.make_room();
+                write_new(&path, bytes)
+            }
         }
     }
 

@@ -42,6 +42,8 @@ pub(super) struct SwapFile {
     used_bytes: AtomicU64,
     /// The size of the durable write in progress.
     claimed_bytes: AtomicU64,
+    /// The size of the versions' content that was stored at the start, or has been since.
+    content_bytes: AtomicU64,
     /// Whether [`Blocks::waiting`] has pages.
     has_waiting: AtomicBool,
     /// Whether a job of [`SwapFile::adapt_to`] is queued.
@@ -147,8 +149,14 @@ impl SwapFile {
         self.claimed_bytes.store(bytes as u64, Ordering::Release);
     }
 
+    /// Keeps the file out of the space for the images and files that derive from this much more content.
+    pub(super) fn add_content(&self, bytes: usize) {
+        self.content_bytes.fetch_add(bytes as u64, Ordering::AcqRel);
+    }
+
     fn spare_bytes(&self, free_bytes: u64) -> i64 {
-        spare_bytes(free_bytes, self.claimed_bytes.load(Ordering::Acquire))
+        let [claimed, content] = [&self.claimed_bytes, &self.content_bytes];
+        spare_bytes(free_bytes, claimed.load(Ordering::Acquire), content.load(Ordering::Acquire))
     }
 
     /// Gives back the space that is not spare. Blocks on disk I/O.

@@ -61,6 +61,15 @@ impl Persist {
         });
         replica.sum::<usize>() + self.core.len() * 256
     }
+
+    /// Returns the size of the versions' fragments among the writes.
+    pub(super) fn content_bytes(&self) -> usize {
+        let sizes = self.replica.iter().map(|write| match write {
+            cairn_gossip::Write::Blob { bytes, .. } => bytes.len(),
+            _ => 0,
+        });
+        sizes.sum()
+    }
 }
 
 fn batch_bytes(batch: &SignedBatch) -> usize {

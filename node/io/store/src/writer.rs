@@ -153,6 +153,7 @@ impl Inner {
             };
             let mut is_reported = false;
             let bytes = group.iter().map(Persist::size_bytes).sum();
+            self.swap.add_content(group.iter().map(Persist::content_bytes).sum());
             self.swap.claim(bytes);
             while let Err(full) = self.make_room(bytes) {
                 if is_closing.load(Ordering::Relaxed) {

@@ -71,7 +71,7 @@ fn fill(volume: &Path, left_bytes: usize) -> PathBuf {
 
 #[test]
 #[ignore = "needs root and unshare"]
-fn the_index_stays_in_memory() {
+fn a_small_volume_holds_an_image_and_a_version_beside_the_index() {
     let Some(volume) = volume(56) else { return };
     let fixture = open(&volume.join("state")).unwrap();
     let index = Index::new(&fixture.store, 40 * MIB);
@@ -102,7 +102,7 @@ fn the_index_yields_only_what_is_needed_and_returns() {
     let index = Index::new(store, 24 * MIB);
     poll_until_swap_has(store, 24 * MIB..=24 * MIB);
 
-    let filler = fill(&volume, 120 * MIB);
+    let filler = fill(&volume, 24 * MIB);
     poll_until_swap_has(store, 16 * MIB..=16 * MIB);
     fs::remove_file(filler).unwrap();
     poll_until_swap_has(store, 24 * MIB..=24 * MIB);
@@ -113,4 +113,25 @@ fn the_index_yields_only_what_is_needed_and_returns() {
     poll_until_swap_has(store, 0..=0);
     assert!(store.check_space(20 * MIB).unwrap_err().is_full());
     assert!(index.is_intact());
+}
+
+#[test]
+#[ignore = "needs root and unshare"]
+fn a_large_version_takes_the_space_for_its_image_from_the_index() {
+    for is_upload in [false, true] {
+        let Some(volume) = volume(160) else { return };
+        let state = tempfile::tempdir_in(volume).unwrap();
+        let fixture = open(&state.path().join("state")).unwrap();
+        let index = Index::new(&fixture.store, 80 * MIB);
+        poll_until_swap_has(&fixture.store, 80 * MIB..=80 * MIB);
+        let mut spool = fixture.store.spool();
+        if is_upload {
+            spool.add(Digest::of(b"blob"), &vec![1; 50 * MIB]).unwrap();
+        } else {
+            write_blob(&fixture, 50 * MIB);
+        }
+        let dir = fixture.store.dir();
+        dir.write_cached(&dir.path("images/large.img"), &vec![1; 50 * MIB]).unwrap();
+        assert!(index.is_intact());
+    }
 }
