@@ -120,8 +120,9 @@ impl Core {
     /// Handles a complete vector comparison with a peer.
     pub(super) fn vectors_compared(&mut self, peer: Peer, state: LogState, fx: &Effects<'_>) {
         self.events.marks.compared_at.get_or_insert(fx.now);
-        if !self.events.freshness.has_join_point()
-            && let Some(unchanged_ms) = state.unchanged_ms
+        if self.events.freshness.has_join_point() {
+            self.events.marks.drop_unwanted();
+        } else if let Some(unchanged_ms) = state.unchanged_ms
             && let Some(vector) = self.sync.anti_entropy.known(&peer)
         {
             // The frame's delay makes this time later than the true one, which can only add a gap.

@@ -5,6 +5,7 @@
 //! peer sends it events or takes a join point from it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cairn_merkle::Digest;
 
@@ -13,7 +14,7 @@ use crate::Time;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::input::Input;
 use crate::interface::output::{Class, Output};
-use crate::timing::LOADING_POLL_INTERVAL;
+use crate::timing::{LOADING_POLL_INTERVAL, PROMPT_COMPARISON};
 use crate::types::address::Address;
 use crate::types::id::{NodeId, Peer};
 use crate::wire::frame::Body;
@@ -61,6 +62,11 @@ impl Core {
             }
             Input::Received { from, ref frame } => match frame.body {
                 Body::Heartbeat { root, .. } => _ = self.compare_roots(from, root, fx),
+                // A release before 0.11 gives no age. Its vector counts for the requests that it follows promptly.
+                Body::Summary { ref page, state, .. } => {
+                    let age = state.unchanged_ms.map_or(PROMPT_COMPARISON, Duration::from_millis);
+                    self.events.marks.record_unchanged(fx.now.minus(age), &page.entries);
+                }
                 Body::AwaitsMembers => _ = loading.waiting.insert(from.node, fx.now),
                 ref body if is_about_records(body) => return Some(input),
                 _ => {}
@@ -95,7 +101,9 @@ impl Core {
 
     /// Takes over everything that depends on the log from a core that has read it, and has had no input.
     pub(crate) fn adopt_log(&mut self, read: Core) {
+        let marks = std::mem::take(&mut self.events.marks);
         (self.events, self.retention) = (read.events, read.retention);
+        self.events.marks = marks;
         (self.sync.anti_entropy, self.sync.vector_digest) = (read.sync.anti_entropy, None);
         for (controller, at) in self.loading.take().into_iter().flat_map(|loading| loading.waiting)
         {

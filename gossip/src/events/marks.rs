@@ -20,7 +20,7 @@ use crate::types::id::{NodeId, Peer, Stream};
 /// during the wait, the consumer gets a gap.
 const ASKED_MAX: usize = 32;
 /// Maximum number of peers' vectors that are kept as proof of their events' age. A quiet fleet has only a few different
-/// ones. Further ones prove nothing, so the consumer may get a gap.
+/// ones. Beyond it the oldest is dropped, so the consumer may get a gap.
 const UNCHANGED_MAX: usize = 16;
 
 /// The first request of a new consumer that has to wait.
@@ -62,12 +62,20 @@ impl Marks {
     pub(crate) fn record_unchanged(&mut self, since: Time, vector: &VersionVector) {
         let is_implied =
             |(at, known): &(Time, VersionVector)| *at <= since && known.dominates(vector);
-        if self.wanted_at.is_none() || self.unchanged.iter().any(is_implied) {
+        if self.unchanged.iter().any(is_implied) {
             return;
         }
         self.unchanged.retain(|(at, known)| *at < since || !vector.dominates(known));
-        if self.unchanged.len() < UNCHANGED_MAX {
-            self.unchanged.push((since, vector.clone()));
+        if self.unchanged.len() == UNCHANGED_MAX {
+            self.unchanged.remove(0);
+        }
+        self.unchanged.push((since, vector.clone()));
+    }
+
+    /// Frees the peers' vectors if no consumer has waited for the join point.
+    pub(crate) fn drop_unwanted(&mut self) {
+        if self.wanted_at.is_none() {
+            self.unchanged = Vec::new();
         }
     }
 

@@ -76,14 +76,17 @@ fn an_older_peer_causes_a_gap_only_if_it_is_late() {
 
 #[test]
 fn a_request_that_awaited_the_log_skips_the_downtime_and_gets_a_gap_for_any_later_event() {
-    for is_quiet in [true, false] {
+    for (is_quiet, has_older_peers) in [(true, false), (false, false), (true, true), (false, true)]
+    {
         let mut net = fleet();
+        net.before_0_11.extend([1, 2].into_iter().filter(|_| has_older_peers));
         net.boot(5, Disk::default());
         net.until(5_000, "caught up", |net| net.joined() && net.vectors_agree());
         let stored = net.crash(5);
         publish(&mut net);
         net.boot_loading(5, stored.clone());
         let at = net.now;
+        net.run(100);
         if !is_quiet {
             net.publish(1, 1, event("t"), Level::Local);
         }

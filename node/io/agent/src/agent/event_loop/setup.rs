@@ -37,6 +37,7 @@ use crate::agent::control::webhooks::Webhooks;
 use crate::agent::distribution::peers::Peers;
 use crate::agent::distribution::pending_bundles::Uploads;
 use crate::agent::events::consumers::Consumers;
+use crate::agent::events::early_consumers::EarlyConsumers;
 use crate::agent::events::publishers::Publishers;
 use crate::agent::events::retention::Retention;
 use crate::agent::handle::{AgentHandle, Shared};
@@ -58,8 +59,6 @@ use crate::link::{LinkLimits, Links};
 
 /// Capacity of the queue from the connections to the loop. Each event is at most 64 KiB.
 const LINK_EVENTS_MAX: usize = 256;
-/// Maximum number of consumers' requests that are recorded while the log is read. Later ones count from the end of that.
-const EARLY_CONSUMERS_MAX: usize = 1_024;
 /// A log that is read within this time is not worth connecting twice for.
 const QUICK_READ: Duration = Duration::from_millis(20);
 
@@ -158,7 +157,6 @@ pub(in crate::agent) fn launch(
     let (stopped_tx, stopped) = watch::channel(None);
     let (candidacy_tx, candidacy) = watch::channel(Candidacy::Follower(None));
     let (started_tx, started) = watch::channel(false);
-    let (early_consumers, mut early_consumers_rx) = mpsc::channel(EARLY_CONSUMERS_MAX);
     let clock = Clock::start();
     let shared = Arc::new(Shared {
         node,
@@ -173,8 +171,7 @@ pub(in crate::agent) fn launch(
         candidacy,
         has_agenda: watch::Sender::new(false),
         started,
-        early_consumers,
-        clock,
+        early_consumers: EarlyConsumers::new(clock),
         stopped,
         verifier: verifier.clone(),
         store: store.clone(),
@@ -379,8 +376,7 @@ pub(in crate::agent) fn launch(
             );
         }
         event_loop.start();
-        early_consumers_rx.close();
-        while !is_quick && let Ok(request) = early_consumers_rx.try_recv() {
+        for request in shared.early_consumers.finish().filter(|_| !is_quick) {
             event_loop.input(request);
         }
         let starts = cairn_gossip::id::starts(boot);

@@ -39,8 +39,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::control::archive::{ArchiveError, Archiver};
 use super::control::election;
+use super::events::early_consumers::EarlyConsumers;
 use super::interface::completion::Completion;
-use super::interface::deadlines::Clock;
 use super::interface::error::{
     ConsumeError, Ended, KillError, NoCoordinator, PublishError, RenewKeysError, Stopped,
 };
@@ -99,9 +99,7 @@ pub(crate) struct Shared {
     pub(crate) has_agenda: watch::Sender<bool>,
     /// Whether the event loop has begun. The sender is dropped if it never will.
     pub(crate) started: watch::Receiver<bool>,
-    /// Takes the requests of consumers while the event log is read, and is closed afterwards.
-    pub(crate) early_consumers: mpsc::Sender<cairn_core::Input>,
-    pub(crate) clock: Clock,
+    pub(crate) early_consumers: EarlyConsumers,
     pub(crate) stopped: watch::Receiver<Option<Ended>>,
     pub(crate) verifier: Arc<Verifier>,
     pub(crate) store: Store,
@@ -270,11 +268,7 @@ impl AgentHandle {
     /// Records the arrival of a consumer's request while the event log is being read. Call it before anything that
     /// waits for the event loop: the arrival counts even if the client gives up, and asks again later.
     pub fn note_consumer(&self, name: &str) {
-        if let Ok(slot) = self.shared.early_consumers.try_reserve() {
-            let (name, at) = (name.to_owned(), self.shared.clock.now());
-            tracing::info!(consumer = name, "a consumer waits until the event log is read");
-            slot.send(cairn_core::Input::AskedEarly { name, at });
-        }
+        self.shared.early_consumers.note(name);
     }
 
     /// Starts or resumes a named consumer, ending any existing session of that name. A subscription without
