@@ -4,7 +4,7 @@ use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{Report, Request, Site, is_manual};
+use super::{Ledger, Report, Request, Site, is_manual};
 
 /// The uptime from which an agent is assumed to have caught up with the fleet. It is a guess, several times the
 /// join timeout. Until then, [`Attempt`] compares clocks instead of generations.
@@ -64,7 +64,7 @@ impl Attempt {
     /// A tentative report, if the agent's state may be too stale for a decision.
     pub fn is_due(
         &mut self,
-        request: &Request,
+        (request, ledger): (&Request, &Ledger),
         site: &Site,
         current: &Channel,
         status: &Status,
@@ -72,7 +72,7 @@ impl Attempt {
     ) -> Result<bool, Report> {
         self.check_synced(current, status)?;
         self.written_generation = 0;
-        if request.is_recorded(site, current, self.is_handled)
+        if request.is_recorded(site, current, self.is_handled, ledger.seen_at())
             || self.is_superseded(current, time_ms)
         {
             self.is_handled = true;
@@ -142,7 +142,15 @@ mod tests {
     }
 
     fn is_due(attempt: &mut Attempt, current: &Channel, status: &Status) -> bool {
-        attempt.is_due(&request("2.0.0", 1), &site(), current, status, 2 * QUEUED_MS).unwrap()
+        attempt
+            .is_due(
+                (&request("2.0.0", 1), &Ledger::default()),
+                &site(),
+                current,
+                status,
+                2 * QUEUED_MS,
+            )
+            .unwrap()
     }
 
     #[test]
@@ -195,8 +203,9 @@ mod tests {
             status
         };
         let mut attempt = Attempt::new(QUEUED_MS);
-        let mut check =
-            |status: &Status| attempt.is_due(&request("2.0.0", 1), &site(), &current, status, 0);
+        let mut check = |status: &Status| {
+            attempt.is_due((&request("2.0.0", 1), &Ledger::default()), &site(), &current, status, 0)
+        };
         let alone = Status { members: Vec::new(), ..unavailable("refused") };
         for status in [Status { joining: true, ..running() }, unavailable(NO_ANSWER_YET), alone] {
             assert!(check(&status).unwrap_err().is_tentative);
@@ -205,6 +214,16 @@ mod tests {
         attempt.on_not_released(None, &unavailable("refused"));
         assert_eq!(attempt.queued_ms(), Some(QUEUED_MS));
         attempt.on_released(current.generation + 1);
-        assert!(attempt.is_due(&request("2.0.0", 1), &site(), &current, &running(), 0).is_err());
+        assert!(
+            attempt
+                .is_due(
+                    (&request("2.0.0", 1), &Ledger::default()),
+                    &site(),
+                    &current,
+                    &running(),
+                    0
+                )
+                .is_err()
+        );
     }
 }

@@ -24,7 +24,7 @@ impl Ledger {
         if edits_count > 0 && was_live && self.rollback_at(edits_count, current).is_some() {
             return Ok(true);
         }
-        if !now.after_failure || is_on_line(current, named) {
+        if now.after_failure != Some(true) || is_on_line(current, named) {
             return Ok(false);
         }
         if !was_live && history.is_empty() && current.generation > 0 {

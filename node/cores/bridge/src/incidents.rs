@@ -103,7 +103,7 @@ fn unrequested_rollout_is_withdrawn_at_any_step() {
     );
     assert!(incident.withdrawal(&restarted, None).is_none());
     assert!(
-        !request("2.0.0", 4).is_recorded(&restarted, &current, true),
+        !request("2.0.0", 4).is_recorded(&restarted, &current, true, None),
         "requested again meanwhile"
     );
 }
@@ -115,7 +115,7 @@ fn bridge_does_not_retry_a_rollback_without_quarantine() {
     incident.leader_step(RolloutAction::Withdraw);
     let current = incident.current();
     assert_eq!((current.version.as_deref(), &current.quarantined[..]), (Some("1.0.0"), &[][..]));
-    assert!(staged(2).is_recorded(&site(), &current, true));
+    assert!(staged(2).is_recorded(&site(), &current, true, None));
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn bridge_withdraws_only_running_rollouts_of_its_site() {
     assert_eq!(incident.history[0].actor, "helm (cluster east)");
     for other in [Site::new("west", "games"), Site::new("east", "tests")] {
         assert!(incident.withdrawal(&other, None).is_none());
-        assert!(request("1.0.0", 1).is_recorded(&other, &incident.current(), true));
+        assert!(request("1.0.0", 1).is_recorded(&other, &incident.current(), true, None));
     }
     incident.history[0].actor = "helm".to_owned();
     let (change, author) = incident.withdrawal(&site(), None).expect("matched by uid");
@@ -179,8 +179,9 @@ fn status_names_live_version_rollback_command_and_override() {
     incident.leader_step(RolloutAction::RollBack);
     incident.apply(&request("3.0.0", 3), 3);
     let current = incident.current();
-    let explained =
-        |one: Request| one.explain(report((&current, &[]), &status(""), &one.version), &current);
+    let explained = |one: Request| {
+        one.explain(report((&current, &[]), &status(""), &one.version), &current, &status(""))
+    };
     let message = explained(staged(2)).message;
     for part in [
         "3.0.0 is live",
@@ -436,6 +437,7 @@ fn the_ledger_keeps_its_stored_form_and_continues_that_of_0_8() {
         None,
     );
     assert!(older.hidden_version().is_some());
+    assert_eq!(older.specs[0].after_failure.take(), Some(false));
     assert_eq!(older, ledger);
 }
 
@@ -447,6 +449,8 @@ fn the_ledger_stores_a_failure_and_restarted_revisions() {
     }
     let stored: serde_json::Value =
         serde_json::from_str(include_str!("golden/ledger-0.10.json")).unwrap();
+    // Release 0.10 omits a false value.
+    ledger.specs.iter_mut().for_each(|one| _ = one.after_failure.take_if(|is_set| !*is_set));
     assert_eq!(serde_json::to_value(&ledger).unwrap(), stored);
     assert_eq!(serde_json::from_value::<Ledger>(stored).unwrap(), ledger);
 }
@@ -461,7 +465,7 @@ fn a_rollback_that_an_earlier_bridge_has_recorded_releases_its_version_again() {
     }
     ledger.learn(&request("2.0.0", 4).origin, &current, &incident.history);
     assert_eq!(ledger.action(&current, &incident.history), Ok(Action::Stay));
-    ledger.specs[0].after_failure = false;
+    ledger.specs[0].after_failure = Some(false);
     assert_eq!(ledger.action(&current, &incident.history), Ok(Action::Apply));
 }
 
@@ -532,4 +536,19 @@ fn a_spec_that_would_remove_a_hotfix_gives_the_command_and_warns_if_it_is_a_helm
         );
         assert_eq!(ledger.warning(&current, history, 0).is_some(), warns);
     }
+}
+
+#[test]
+fn the_status_does_not_call_a_version_live_that_the_hosts_reject() {
+    let (current, mut fleet) = (Incident::after([1, 2]).current(), status(""));
+    fleet.members[0].channels = vec![(&fleet.channels[0]).into()];
+    let explained = |fleet: &Status| {
+        staged(3).explain(report((&current, &[]), fleet, "3.0.0"), &current, fleet).message
+    };
+    assert!(explained(&fleet).contains("2.0.0 is live"));
+    let fault = r#"{"code":"reload.failed","reason":"it is down"}"#;
+    fleet.members[0].channels[0].rejected = serde_json::from_str(fault).unwrap();
+    let message = explained(&fleet);
+    let rejection = "2.0.0 fails on 1 of 2 nodes, and two rejected 2.0.0: it is down";
+    assert!(message.contains(rejection) && !message.contains("is live"), "{message}");
 }

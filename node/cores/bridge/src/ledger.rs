@@ -25,7 +25,7 @@ pub struct Ledger {
     pub(super) specs: Vec<Entry>,
     /// The Helm revision that rendered the object, as last seen.
     helm_revision: Option<u32>,
-    highest_helm_revision: Option<u32>,
+    pub(super) highest_helm_revision: Option<u32>,
     /// The Helm revision that created the object, unless that is 1.
     first_helm_revision: Option<u32>,
     helm_revision_one: Option<RevisionOne>,
@@ -62,8 +62,11 @@ pub(super) struct Entry {
     /// Whether `helm rollback` is known to have applied the spec.
     pub(super) helm_rollback: bool,
     /// Whether Helm has restored the version in place of a spec that was not `Ready`. Edits inherit it.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(super) after_failure: bool,
+    ///
+    /// The current spec has it even if it is false. So a bridge notices that the CRD of 0.9 prunes it, and keeps
+    /// writing until the CRD is applied.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) after_failure: Option<bool>,
     /// Whether the spec's own version was fully rolled out.
     pub(super) went_live: bool,
     /// The spec's latest change of the channel's version.
@@ -181,8 +184,8 @@ impl Ledger {
         // An upgrade and its rollback that no bridge saw leave the number as it was. Argo CD always renders 1.
         let has_missed = last.is_some_and(|one| one.generation + 1 < generation);
         let is_restored = may_be_rollback || (has_missed && !has_helm_run && revision > Some(1));
-        let is_inherited =
-            last.is_some_and(|one| is_same && one.after_failure && !one.has_released());
+        let is_inherited = last
+            .is_some_and(|one| is_same && one.after_failure == Some(true) && !one.has_released());
         let after_failure = is_inherited || (is_restored && ready != Some(generation - 1));
 
         let named = request.held_back.as_ref().unwrap_or(&request.version);
@@ -205,8 +208,9 @@ impl Ledger {
         if is_new {
             self.add(generation, channel, version);
             self.specs[0].helm_rollback = is_rollback;
-            self.specs[0].after_failure = after_failure && version.is_some();
+            self.specs[0].after_failure = Some(after_failure && version.is_some());
         }
+        self.specs[0].after_failure.get_or_insert(false);
         if request.is_override && self.specs[0].pin.is_none() {
             self.specs[0].pin = Some(self.pin(request));
         }
@@ -292,6 +296,11 @@ impl Ledger {
                 && newest.version == current.version
                 && current.rollout.is_none();
         }
+    }
+
+    /// Returns the channel's generation when a bridge first compared it with the current spec.
+    pub(super) fn seen_at(&self) -> Option<u64> {
+        self.specs.first()?.seen_at
     }
 
     /// Returns `status.recentVersions`, by which a bridge of 0.7 recognizes a return.

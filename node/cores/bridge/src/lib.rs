@@ -4,6 +4,7 @@
 
 mod approval;
 mod attempt;
+mod correction;
 mod decision;
 mod explain;
 mod guards;
@@ -28,6 +29,7 @@ use cairn_control::command::{Change, Planner, breaking};
 
 pub use self::approval::refusal;
 pub use self::attempt::Attempt;
+pub use self::correction::Trail;
 pub use self::decision::Action;
 pub use self::ledger::Ledger;
 pub use self::progress::report;
@@ -159,15 +161,26 @@ impl Request {
         }
     }
 
-    /// Returns whether nothing is left to write. `is_handled` means a bridge has acted on it before.
-    pub fn is_recorded(&self, site: &Site, current: &Channel, is_handled: bool) -> bool {
-        (is_handled && !self.is_overtaken(site, current))
+    /// Returns whether nothing is left to write. `is_handled` means a bridge has acted on it before. `seen_at` is the
+    /// channel's generation when a bridge first compared it with the request.
+    pub fn is_recorded(
+        &self,
+        site: &Site,
+        current: &Channel,
+        is_handled: bool,
+        seen_at: Option<u64>,
+    ) -> bool {
+        (is_handled && !self.is_overtaken(site, current, seen_at))
             || current.chain.iter().any(|step| step.writer == WRITER && step.reason == self.reason)
     }
 
     /// Returns whether an older request of the same object, still in flight when this request was handled,
     /// has since replaced its version.
-    fn is_overtaken(&self, site: &Site, current: &Channel) -> bool {
+    fn is_overtaken(&self, site: &Site, current: &Channel, seen_at: Option<u64>) -> bool {
+        // The decision has seen that version. An outdated CRD may have pruned its grounds, so it is not taken again.
+        if current.latest_change().zip(seen_at).is_some_and(|(step, at)| step.generation <= at) {
+            return false;
+        }
         // The leader's confirmation repeats the reason. A record from a backup is not a late write.
         let newest = current
             .chain
@@ -244,9 +257,9 @@ impl Request {
     }
 
     /// Appends to a report the version that is live instead, and the effect of an override.
-    pub fn explain(&self, mut report: Report, current: &Channel) -> Report {
+    pub fn explain(&self, mut report: Report, current: &Channel, status: &Status) -> Report {
         let is_refused = report.is_stalled || ["NotPublished", "Refused"].contains(&report.reason);
-        let instead = self.describe_live(current).filter(|_| is_refused);
+        let instead = is_refused.then(|| self.describe_live(current, status)).flatten();
         let Origin { namespace, name, .. } = &self.origin;
         let held_back = self.held_back.as_ref().map(|version| {
             format!(
@@ -262,11 +275,17 @@ impl Request {
     }
 
     /// Describes the live version and its predecessor: only an operator knows which is the last good one.
-    fn describe_live(&self, current: &Channel) -> Option<String> {
+    fn describe_live(&self, current: &Channel, status: &Status) -> Option<String> {
         let newest = current.version.as_ref().filter(|newest| **newest != self.version)?;
         let (channel, Origin { namespace, name, .. }) = (&current.channel, &self.origin);
         let live = current.rollout.as_ref().map_or(newest, |rollout| &rollout.from.version);
-        let mut parts = vec![format!("{live} is live")];
+        let hosts = report((current, &[]), status, live);
+        let mut parts = vec![match hosts.nodes.filter(|_| hosts.reason == "Rejected") {
+            Some(Nodes { all, rejected, .. }) => {
+                format!("{live} fails on {rejected} of {all} nodes, and {}", hosts.message)
+            }
+            None => format!("{live} is live"),
+        }];
         let author = current.latest_change().and_then(|step| Origin::of(&step.reason));
         let has_undone = author.as_ref() == Some(&self.origin);
         let left = current.versions.iter().filter(|_| has_undone).find_map(|one| {
@@ -461,18 +480,23 @@ mod tests {
     #[test]
     fn an_older_request_that_arrives_late_is_replaced() {
         let (old, new) = (request("1.1.0", 4), request("1.0.0", 5));
-        assert!(!new.is_recorded(&site(), &channel(WRITER, &old.reason), true));
+        assert!(!new.is_recorded(&site(), &channel(WRITER, &old.reason), true, None));
         assert!(
-            !new.is_recorded(&site(), &channel(CONTROLLER, &old.reason), true),
+            !new.is_recorded(&site(), &channel(CONTROLLER, &old.reason), true, None),
             "confirmed meanwhile"
         );
-        assert!(old.is_recorded(&site(), &channel(WRITER, &old.reason), false));
+        assert!(old.is_recorded(&site(), &channel(WRITER, &old.reason), false, None));
+        // The directive has generation 2.
+        let is_recorded =
+            |seen_at| new.is_recorded(&site(), &channel(WRITER, &old.reason), true, Some(seen_at));
+        assert_eq!([1, 2].map(is_recorded), [false, true]);
         // A change by an operator or by another object is kept.
-        assert!(new.is_recorded(&site(), &channel("cli rollout", "because"), true));
+        assert!(new.is_recorded(&site(), &channel("cli rollout", "because"), true, None));
         assert!(new.is_recorded(
             &site(),
             &channel(WRITER, &old.reason.replace("rules", "more")),
-            true
+            true,
+            None
         ));
     }
 }

@@ -103,7 +103,12 @@ impl Health {
         if let Some(write) = self.failing.values().find(|one| one.last >= one.first + GRACE) {
             return Some(write.fault.describe("it cannot write an object's status"));
         }
-        let (field, _) = self.pruned.values().next()?;
+        self.pruning(self.pruned.keys().next()?)
+    }
+
+    /// Describes the field that the last write of an object's status has lost, as `cause; fix`.
+    pub(super) fn pruning(&self, object: &str) -> Option<String> {
+        let (field, _) = self.pruned.get(object)?;
         let fault = Fault {
             error: format!("it lacks status.{field}"),
             fix: "apply the CRD of the cairn chart, which `helm show crds` prints",

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_bridge::{Ledger, Origin, Request};
+use cairn_bridge::{Ledger, Origin, Request, Trail};
 use cairn_gossip::RolloutStrategy;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -25,6 +25,9 @@ pub(super) struct RulesetRelease {
     pub(super) spec: Result<Spec, InvalidSpec>,
     #[serde(default, deserialize_with = "status")]
     pub(super) status: Status,
+    /// Set for an object that the watch reports.
+    #[serde(skip)]
+    pub(super) trail: Trail,
 }
 
 /// A spec that this release cannot parse.

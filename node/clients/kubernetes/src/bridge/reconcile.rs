@@ -73,9 +73,12 @@ pub(super) async fn run(shared: Arc<Shared>, mut updates: Receiver<RulesetReleas
             tracing::warn!(object, reason, error, "cannot reconcile an object");
         }
         let newest = updates.borrow().clone();
-        let queued_ms = this.attempt.queued_ms();
+        let (queued_ms, mut shown) = (this.attempt.queued_ms(), report.clone());
+        if let Some(pruning) = this.shared.bridge.server.health().pruning(&object.metadata.name) {
+            shown.message = format!("{}. Warning: {pruning}", shown.message);
+        }
         writer
-            .update(&this.shared.bridge.server, &newest, &report, ledger, queued_ms, this.is_leader)
+            .update(&this.shared.bridge.server, &newest, &shown, ledger, queued_ms, this.is_leader)
             .await;
         this.list_refusal(&object, &report).await;
         let is_idle = report.is_settled() && !writer.is_waiting();
@@ -139,15 +142,23 @@ impl Reconciliation {
             channel::read(&self.shared.bridge.agent, &spec.channel).await.map_err(tentative)?;
         self.is_leader = status.coordinator.leader.as_ref() == Some(&status.node);
         let request = object.request(spec, None);
-        let is_due =
-            self.attempt.is_due(&request, &self.shared.site(), &current, &status, wall_ms())?;
+        let is_due = self.attempt.is_due(
+            (&request, ledger),
+            &self.shared.site(),
+            &current,
+            &status,
+            wall_ms(),
+        )?;
         self.read_history(&current).await;
         ledger.learn(&request.origin, &current, &self.history);
+        if is_due {
+            ledger.accept_correction(&object.trail, &current, &self.history);
+        }
         self.warning = ledger.warning(&current, &self.history, wall_ms());
         let request = self.with_policy(request, &current);
         let explain = |report, history: &[Step]| {
-            request
-                .explain(ledger.explain(report, &request, (&current, history), &status), &current)
+            let report = ledger.explain(report, &request, (&current, history), &status);
+            request.explain(report, &current, &status)
         };
         let progress = report((&current, &self.history), &status, spec.desired_version());
         let progress = explain(progress, &self.history);

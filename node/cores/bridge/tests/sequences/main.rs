@@ -1,16 +1,12 @@
-//! Runs the bridge's core on every short sequence of steps. It must have the [properties], and may differ from the
-//! [rules of 0.9.0](released) only after a Helm rollback of a spec that was not ready, or after restarted revisions.
+//! Runs the bridge's core on every short sequence of steps. It must have the [properties].
 
 mod properties;
-mod released;
 mod system;
 mod world;
 
-use std::collections::BTreeSet;
 use std::io::Write;
 
 use properties::Property;
-use system::Rules;
 use world::World;
 
 /// The result of a version's release.
@@ -62,12 +58,30 @@ enum Step {
     GuardedDowngrade,
     /// Flux adopts the object, and counts revisions from 1.
     MoveToFlux,
+    /// `helm rollback` to this revision.
+    RollbackTo(u8),
+    /// `helm rollback` to this revision, or the preceding one, while a host is busy.
+    StuckRollback(Option<u8>),
+    /// An upgrade without `--wait`, which Helm counts as successful.
+    Unwaited(Fate),
+    /// [`Downgrade`] without `--wait`.
+    UnwaitedDowngrade,
+    /// An upgrade that becomes ready after Helm's timeout.
+    SlowUpgrade,
+    /// [`GuardedDowngrade`], which becomes ready between Helm's timeout and its rollback.
+    SlowGuardedDowngrade,
+    /// The busy host catches up, after Helm's timeout.
+    Recover,
+    /// An upgrade with `--rollback-on-failure` to the chart that is applied, and not ready.
+    GuardedRepeat,
 }
 
 use Fate::*;
 use Step::*;
 
-const STEPS: [Step; 25] = [
+/// The number of leading [`STEPS`] in the longest search. The others need a longer past, which a search of their own has.
+const BASIC_STEPS_COUNT: usize = 25;
+const STEPS: [Step; 36] = [
     Upgrade(Good),
     Upgrade(FailsCanary),
     Upgrade(Unfinished),
@@ -93,6 +107,17 @@ const STEPS: [Step; 25] = [
     Downgrade,
     GuardedDowngrade,
     MoveToFlux,
+    RollbackTo(1),
+    RollbackTo(2),
+    StuckRollback(Some(1)),
+    StuckRollback(None),
+    Unwaited(FailsCanary),
+    Unwaited(Unfinished),
+    UnwaitedDowngrade,
+    SlowUpgrade,
+    SlowGuardedDowngrade,
+    Recover,
+    GuardedRepeat,
 ];
 
 /// The object in the API server.
@@ -124,92 +149,94 @@ struct Outcome {
 }
 
 /// What a search has covered.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Coverage {
     sequences_count: usize,
     /// The sequences that end in a Helm rollback which no bridge can tell from an upgrade.
     excused_count: usize,
-    /// Without the sequences whose revisions have restarted.
-    violated_by_baseline: BTreeSet<Property>,
+    /// Those that end in Helm's rollback of an upgrade that has become ready after its timeout.
+    late_count: usize,
+    /// Those in which Helm brings back a version while no bridge runs, and no bridge has seen it leave the hosts.
+    unseen_count: usize,
 }
 
-/// Checks every continuation of up to `length` steps.
-fn explore(world: &World, length: usize, coverage: &mut Coverage) {
-    coverage
-        .violated_by_baseline
-        .extend(world.violated_by_baseline.filter(|_| !world.has_new_first_version));
-    let steps = STEPS.iter().filter(|_| length > 0);
-    for next in steps.filter_map(|step| world.after(*step)) {
+/// Checks every continuation of up to `length` of these steps.
+fn explore(world: &World, steps: &[Step], length: usize, coverage: &mut Coverage) {
+    for next in steps.iter().filter(|_| length > 0).filter_map(|step| world.after(*step)) {
         coverage.sequences_count += 1;
         coverage.excused_count += usize::from(next.is_excused());
-        explore(&next, length - 1, coverage);
+        coverage.late_count += usize::from(next.is_late);
+        let is_unseen = matches!(
+            next.steps[..],
+            [.., Recreate, Restart, _] | [.., Restart, _, ReleaseByHand, _]
+        );
+        if next.violation == Some(Property::StaysRolledBack) && is_unseen {
+            coverage.unseen_count += 1;
+            continue;
+        }
+        assert_eq!(next.violation, None, "after {:?}", next.steps);
+        explore(&next, steps, length - 1, coverage);
     }
 }
 
-fn check_all(length: usize, count_min: usize, excused_max: usize) -> Coverage {
+/// `limits` are the most sequences that may be excused, and unseen.
+fn check_all(start: &[Step], steps: &[Step], length: usize, count_min: usize, limits: [usize; 2]) {
     let mut coverage = Coverage::default();
-    explore(&World::new(Rules::Of0_9), length, &mut coverage);
-    let Coverage { sequences_count, excused_count, .. } = coverage;
+    explore(&World::after_all(start), steps, length, &mut coverage);
     // Unlike `eprintln!`, this is not captured when the test passes.
-    let summary =
-        format!("{sequences_count} sequences of up to {length} steps, {excused_count} excused\n");
+    let summary = format!("up to {length} steps after {start:?}: {coverage:?}\n");
     std::io::stderr().write_all(summary.as_bytes()).unwrap();
-    assert!(sequences_count > count_min && excused_count <= excused_max, "{summary}");
-    coverage
+    let counts = [coverage.excused_count, coverage.unseen_count];
+    let is_within = counts.iter().zip(limits).all(|(count, limit)| *count <= limit);
+    assert!(coverage.sequences_count > count_min && is_within, "{summary}");
+}
+
+/// Checks two further steps.
+fn explore_after(world: &World) {
+    explore(world, &STEPS, 2, &mut Coverage::default());
 }
 
 #[test]
 fn every_sequence_of_three_steps_has_the_properties() {
-    check_all(3, 4_000, 0);
+    check_all(&[], &STEPS, 3, 10_000, [0, 0]);
 }
 
 #[test]
-#[ignore = "slow: a hundred thousand sequences"]
+#[ignore = "slow: four hundred thousand sequences"]
 fn every_sequence_of_four_steps_has_the_properties() {
-    let coverage = check_all(4, 120_000, 6);
-    assert_eq!(coverage.violated_by_baseline, [Property::StaysRolledBack].into());
+    check_all(&[], &STEPS, 4, 350_000, [40, 0]);
+    check_all(&[Upgrade(Good); 2], &STEPS, 3, 30_000, [10, 0]);
 }
 
 #[test]
-#[ignore = "long: three million sequences"]
+#[ignore = "long: four million sequences"]
 fn every_sequence_of_five_steps_has_the_properties() {
-    check_all(5, 2_500_000, 204);
+    check_all(&[], &STEPS[..BASIC_STEPS_COUNT], 5, 2_500_000, [204, 0]);
+    check_all(&[Upgrade(Good); 2], &STEPS, 4, 900_000, [253, 13]);
 }
 
 #[test]
-fn the_rules_of_0_8_fail_in_these_incidents_and_no_later_step_repeats_that() {
-    let incidents: [(&[Step], Property, u8); 9] = [
-        (
-            &[Upgrade(FailsCanary), Upgrade(Good), HelmRollback, Guarded(FailsCanary)],
-            Property::ReleasesNothing,
-            1,
-        ),
-        (
-            &[Upgrade(Good), Override, Upgrade(FailsCanary), Override, HelmRollback],
-            Property::ReleasesNothing,
-            1,
-        ),
-        (
-            &[Upgrade(Good), Override, Upgrade(Unfinished), Override, HelmRollback],
-            Property::ReleasesNothing,
-            1,
-        ),
-        (&[Hotfix, Freeze, Edit], Property::KeepsHotfix, 2),
-        (&[Hotfix, Upgrade(Refused), Guarded(Refused)], Property::KeepsHotfix, 2),
-        (&[Upgrade(Good), Override, Hotfix, Edit], Property::KeepsHotfix, 4),
-        (&[Upgrade(Good), Override, Upgrade(Good)], Property::ShowsHiddenVersion, 1),
-        (&[Hotfix, Freeze, Recreate], Property::KeepsHotfix, 2),
-        (&[StagedHotfix, Adopt], Property::KeepsSteps, 1),
+fn these_incidents_end_on_the_right_version_and_no_later_step_changes_that() {
+    let incidents: [(&[Step], u8); 9] = [
+        (&[Upgrade(FailsCanary), Upgrade(Good), HelmRollback, Guarded(FailsCanary)], 1),
+        (&[Upgrade(Good), Override, Upgrade(FailsCanary), Override, HelmRollback], 1),
+        (&[Upgrade(Good), Override, Upgrade(Unfinished), Override, HelmRollback], 1),
+        (&[Hotfix, Freeze, Edit], 2),
+        (&[Hotfix, Upgrade(Refused), Guarded(Refused)], 2),
+        (&[Upgrade(Good), Override, Hotfix, Edit], 4),
+        (&[Upgrade(Good), Override, Upgrade(Good)], 1),
+        (&[Hotfix, Freeze, Recreate], 2),
+        (&[StagedHotfix, Adopt], 1),
     ];
-    for (steps, property, live) in incidents {
-        let world = World::new(Rules::Of0_8).after_each(steps);
-        assert_eq!((world.violated_by_baseline, world.live()), (Some(property), live), "{steps:?}");
-        explore(&World::after_all(steps), 2, &mut Coverage::default());
+    for (steps, live) in incidents {
+        let world = World::after_all(steps);
+        assert_eq!(world.live(), live, "{steps:?}");
+        explore_after(&world);
     }
 }
 
 #[test]
-fn the_rules_of_0_9_bring_back_what_a_failed_downgrade_has_removed() {
+fn helm_does_not_bring_back_what_a_failed_downgrade_has_removed() {
     let incidents: [&[Step]; 4] = [
         &[Upgrade(Good), GuardedDowngrade],
         &[Upgrade(Good), Freeze, GuardedDowngrade, Freeze],
@@ -218,10 +245,37 @@ fn the_rules_of_0_9_bring_back_what_a_failed_downgrade_has_removed() {
     ];
     for steps in incidents {
         let world = World::after_all(steps);
-        assert_eq!(world.violated_by_baseline, Some(Property::StaysRolledBack), "{steps:?}");
         // More edits than the ledger has entries.
         assert_eq!(world.after_each(&[Edit; 12]).live(), 1, "{steps:?}");
-        explore(&world, 2, &mut Coverage::default());
+        explore_after(&world);
+    }
+}
+
+#[test]
+fn a_rollback_that_went_too_far_is_corrected_but_not_undone() {
+    let too_far = World::after_all(&[Upgrade(Good), Upgrade(Good), StuckRollback(Some(1))]);
+    for (steps, live) in [
+        (&[RollbackTo(2)][..], 2),
+        (&[HelmRollback], 1),
+        (&[HelmRollback, RollbackTo(2)], 2),
+        (&[Freeze, RollbackTo(2), Freeze], 2),
+        // No bridge has watched the second rollback arrive.
+        (&[Restart, Rerun, RollbackTo(2)], 1),
+        (&[Hotfix, HelmRollback], 5),
+    ] {
+        assert_eq!(too_far.after_each(steps).live(), live, "{steps:?}");
+    }
+    let held =
+        [Upgrade(Good), Upgrade(Good), GuardedDowngrade, StuckRollback(Some(1)), HelmRollback];
+    assert_eq!(World::after_all(&held).after_each(&[Edit]).live(), 1);
+}
+
+#[test]
+fn helms_own_rollback_of_an_unchanged_chart_is_no_correction() {
+    // The last successful revision is 2, and the hosts have last left version 3.
+    let too_far = World::after_all(&[Upgrade(Good), SlowUpgrade, StuckRollback(Some(1))]);
+    for steps in [&[GuardedRepeat][..], &[Restart, GuardedRepeat]] {
+        assert_eq!(too_far.after_each(steps).live(), 1, "{steps:?}");
     }
 }
 
@@ -250,7 +304,7 @@ fn upgrades_after_restarted_revisions_are_no_rollbacks_but_rollbacks_are() {
 
 #[test]
 fn a_rollback_to_revision_1_is_no_restart_although_the_ledger_lacks_that_spec() {
-    let refused = World::new(Rules::Of0_9).after_each(&[Guarded(FailsCanary); 7]);
+    let refused = World::after_all(&[Guarded(FailsCanary); 7]);
     assert_eq!(refused.after_each(&[HelmRollback]).live(), 1);
 }
 

@@ -37,12 +37,15 @@ pub(crate) enum Origin {
     HelmRollback,
     /// The rollback that Helm or Flux makes by itself, after a failed upgrade.
     Remediation,
+    /// The same, if the object has become ready after Helm's timeout. It looks exactly like a person's rollback, so it
+    /// is excused from [`Property::StaysRolledBack`], as the manual lists.
+    LateRemediation,
     Patch,
 }
 
 impl Origin {
     fn is_rollback(self) -> bool {
-        matches!(self, Origin::HelmRollback | Origin::Remediation)
+        matches!(self, Origin::HelmRollback | Origin::Remediation | Origin::LateRemediation)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, Request, Site, WRITER};
+use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, Request, Site, Trail, WRITER};
 use cairn_control::command::{self, Author, Change, ROLLBACK, ROLLOUT, fixture, plan};
 use cairn_gossip::ChannelRecord;
 use cairn_gossip::directive::Kind;
@@ -11,18 +11,10 @@ use cairn_gossip::rollout::RolloutAction;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{Fate, Object, Outcome, Values, Version, released};
-
-#[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Rules {
-    Current,
-    Of0_9,
-    Of0_8,
-}
+use super::{Fate, Object, Outcome, Values, Version};
 
 #[derive(Clone)]
 pub(crate) struct System {
-    pub(crate) rules: Rules,
     record: Option<ChannelRecord>,
     current: Rc<Channel>,
     history: Vec<Step>,
@@ -31,21 +23,19 @@ pub(crate) struct System {
     /// The object's status: its ledger, its uid and generation, and the time since which that is queued.
     ledger: Ledger,
     observed: ((u8, i64), Option<u64>),
-    /// The ledger with the rules of an earlier release.
-    released: released::Ledger,
     /// The generation that the status calls ready.
     ready: Option<i64>,
     /// The bridge's memory.
     attempt: Option<Attempt>,
+    trail: Option<Trail>,
 }
 
 impl System {
-    pub(crate) fn new(rules: Rules) -> System {
+    pub(crate) fn new() -> System {
         let fleet = r#"{"node":"a","name":"one","uptime_ms":60000,"members":[],
             "channels":[{"channel":"hunt/prod","generation":0,"active_generation":0,"progress":"active"}],
             "coordinator":{"reachable":true}}"#;
         System {
-            rules,
             record: None,
             current: Rc::new(fixture::History::default().current()),
             history: Vec::new(),
@@ -53,9 +43,9 @@ impl System {
             time_ms: 0,
             ledger: Ledger::default(),
             observed: ((0, 0), None),
-            released: released::Ledger::default(),
             ready: None,
             attempt: None,
+            trail: None,
         }
     }
 
@@ -71,9 +61,6 @@ impl System {
     }
 
     pub(crate) fn reports_hidden_version(&self) -> bool {
-        if self.rules != Rules::Current {
-            return self.released.has_hidden_version();
-        }
         let warning = self.ledger.warning(&self.current, &self.history, self.time_ms);
         warning.is_some_and(|warning| warning.starts_with("VersionHidden"))
     }
@@ -149,7 +136,28 @@ impl System {
     }
 
     pub(crate) fn stop_bridge(&mut self) {
-        self.attempt = None;
+        (self.attempt, self.trail) = (None, None);
+    }
+
+    /// Returns whether a new bridge changes the channel for a handled spec, if the CRD of 0.9 has pruned the status.
+    pub(crate) fn decides_again_after_pruning(&self, object: Object) -> bool {
+        // A withdrawal names the generation that began the rollout, so it counts as a late directive.
+        let is_withdrawn = self
+            .history
+            .first()
+            .is_some_and(|one| (one.kind, &*one.writer) == (Some(Kind::AutomaticRollback), WRITER));
+        if self.observed.1.is_some() || self.is_ready(object.version.0) || is_withdrawn {
+            return false;
+        }
+        let mut status = serde_json::to_value(&self.ledger).unwrap();
+        status["helmRevisionOne"].take();
+        for spec in status["specs"].as_array_mut().unwrap() {
+            spec.as_object_mut().unwrap().remove("afterFailure");
+        }
+        let mut pruned = System { ledger: serde_json::from_value(status).unwrap(), ..self.clone() };
+        pruned.stop_bridge();
+        pruned.reconcile(object);
+        pruned.history.len() > self.history.len()
     }
 
     /// Runs the bridge and the leader until neither has anything to write.
@@ -166,17 +174,11 @@ impl System {
         let request = Request { strategy, ..Request::new(origin, &version.0.to_string(), pinned) };
         let version = overriding.map_or(version, |number| Version(number, Fate::Good));
         if self.observed.0.0 != uid {
-            (self.ledger, self.released, self.ready) = Default::default();
+            (self.ledger, self.ready, self.trail) = Default::default();
         }
-        match self.rules {
-            Rules::Current => {
-                self.ledger.record(&request, &self.current.channel, Some(revision), self.ready)
-            }
-            _ => self.released.record(&request, &self.current.channel, Some(revision)),
-        }
-        if self.rules == Rules::Of0_8 {
-            self.released.forget_override();
-        }
+        let is_next = self.trail.is_some();
+        self.trail.get_or_insert_default().observe(generation, Some(revision), is_next);
+        self.ledger.record(&request, &self.current.channel, Some(revision), self.ready);
         if self.observed.0 != (uid, generation) {
             (self.observed, self.attempt) = (((uid, generation), Some(self.time_ms)), None);
         }
@@ -204,17 +206,11 @@ impl System {
         Version(number, fate): Version,
     ) -> Option<()> {
         let (current, fleet) = (self.current.clone(), self.fleet.clone());
-        match self.rules {
-            Rules::Current => self.ledger.learn(&request.origin, &current, &self.history),
-            _ => self.released.learn(&request.origin, &current, &self.history),
-        }
-        attempt.is_due(request, site, &current, &fleet, self.time_ms).unwrap().then_some(())?;
-        let action = match self.rules {
-            Rules::Current => self.ledger.action(&current, &self.history),
-            Rules::Of0_9 => self.released.action(&current, &self.history),
-            Rules::Of0_8 => self.released.pattern_action(&current, &self.history),
-        };
-        let action = action.unwrap();
+        let is_due = attempt.is_due((request, &self.ledger), site, &current, &fleet, self.time_ms);
+        self.ledger.learn(&request.origin, &current, &self.history);
+        is_due.unwrap().then_some(())?;
+        self.ledger.accept_correction(&self.trail.unwrap(), &current, &self.history);
+        let action = self.ledger.action(&current, &self.history).unwrap();
         let request = &request.for_action(&action);
         let change = match action {
             Action::Undo { change, .. } => {
