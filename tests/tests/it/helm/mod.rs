@@ -8,6 +8,7 @@ mod charts;
 mod cluster;
 mod fixture;
 mod gitops;
+mod interruptions;
 mod nodes;
 mod pods;
 mod releases;

@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
-use tokio::process::Command;
 
 use super::Helm;
 use super::fixture::{NAMESPACE, OBJECT, TestEnv, VERSIONS};
@@ -70,16 +69,7 @@ async fn check_recovery(helm: Helm) -> Result<()> {
     let upgrade = [&["upgrade", "rules", &chart], force].concat();
     env.apply("forced helm upgrade", env.helm(&upgrade), new).await?;
 
-    // Killing Helm mid-upgrade leaves a pending release that blocks further upgrades.
-    let hooked = env.chart_with_hook(old).await?;
-    let upgrade = ["upgrade", "rules", &hooked];
-    let mut killed = env.cluster.helm(helm, &[&upgrade, &NAMESPACE[..]].concat()).spawn()?;
-    let is_pending = async || Ok(env.helm(&["status", "rules"]).await?.contains("pending-upgrade"));
-    env.until("the upgrade is pending", is_pending).await?;
-    killed.kill().await?;
-    ensure!(env.release(old).await.is_err(), "the pending release did not block Helm");
-    env.helm(&["rollback", "rules", "--no-hooks"]).await?;
-    env.apply("helm upgrade after a killed one", env.release(old), old).await?;
+    env.apply("helm upgrade to the older chart", env.release(old), old).await?;
 
     // The API server hangs, then crashes. The CLI still works, and the bridge keeps its changes.
     env.cluster.etcd.freeze()?;
@@ -100,23 +90,6 @@ async fn check_recovery(helm: Helm) -> Result<()> {
     let versions = env.history("version").await?;
     ensure!(versions == [old, new, old, new, old, new, old, new, old], "{versions:?}");
     Ok(())
-}
-
-impl TestEnv {
-    /// Adds a pre-upgrade hook to a version's chart. No pods run here, so Helm blocks on the hook.
-    async fn chart_with_hook(&self, version: &str) -> Result<String> {
-        const HOOK: &str = "apiVersion: batch/v1\nkind: Job\nmetadata:\n  name: slow\n  annotations: \
-            {helm.sh/hook: pre-upgrade}\nspec: {template: {spec: {restartPolicy: Never, containers: \
-            [{name: slow, image: slow}]}}}\n";
-        let dir = self.cluster.path("hooked");
-        std::fs::create_dir_all(&dir)?;
-        let mut unpack = Command::new("tar");
-        unpack.arg("-xzf").arg(self.chart(version)).arg("-C").arg(&dir);
-        ensure!(unpack.status().await?.success(), "the chart does not unpack");
-        let chart = dir.join("treasure_hunt");
-        std::fs::write(chart.join("templates/hook.yaml"), HOOK)?;
-        Ok(chart.display().to_string())
-    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
