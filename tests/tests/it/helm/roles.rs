@@ -178,6 +178,22 @@ fn game_waits_for_sidecar_rules_unless_opted_out() {
 
 #[test]
 #[ignore = "needs helm"]
+fn the_guides_sidecar_has_a_small_log_and_requests_storage() {
+    let guide = include_str!("../../../../docs/kubernetes.md");
+    let (_, rest) = guide.split_once("cat > game.yaml <<'END'\n").unwrap();
+    let all = render_game_values(rest.split_once("END\n").unwrap().0);
+    let pod = object(&all, "Deployment");
+    for part in [
+        r#"{"name":"CAIRN_EVENT_LOG","value":"8MiB"}"#,
+        r#"{"name":"CAIRN_KEEP_EVENTS","value":"10m"}"#,
+        r#""requests":{"cpu":"50m","ephemeral-storage":"256Mi","memory":"64Mi"}"#,
+    ] {
+        assert!(pod.contains(part), "{part} in {pod}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn the_common_values_reach_every_pod() {
     let digest = format!("sha256:{}", "ab".repeat(32));
     let pinned = format!("image.digest={digest}");
