@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use cairn_harness::signal::Signal;
 use cairn_harness::{Cli, Process, http};
 use cairn_tests::check::until;
-use cairn_tests::fleet::{CHANNEL, Fleet, small_rules};
+use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, small_rules};
 use serde_json::Value;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
@@ -23,6 +23,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) const VERSIONS: [&str; 2] = ["1.0.0", "1.1.0"];
 pub(super) const NAMESPACE: [&str; 2] = ["--namespace", "games"];
 pub(super) const OBJECT: &str = "rulesetrelease/rules";
+/// The exit code with which a server postpones its reload.
+pub(super) const BUSY_EXIT_CODE: u8 = 75;
 
 /// Three agents with two published versions, and a bridge with only the RBAC permissions from the chart.
 pub(super) struct TestEnv {
@@ -130,6 +132,21 @@ impl TestEnv {
             self.fleet.cli(0)?.ok(&["chart", "package", version, "--out", &out]).await?;
         }
         Ok(())
+    }
+
+    /// Adds a host whose reload command exits with `exit_code` while the returned file exists.
+    pub(super) async fn start_host(&mut self, name: &str, exit_code: u8) -> Result<PathBuf> {
+        let (marker, files) = (self.fleet.path("cannot-reload"), self.fleet.path("files"));
+        let settings = [
+            format!("CAIRN_FILES={}", files.display()),
+            format!("CAIRN_ON_ACTIVATE=test ! -e {} || exit {exit_code}", marker.display()),
+            format!("CAIRN_BUSY_EXIT_CODE={BUSY_EXIT_CODE}"),
+        ];
+        let node = Node::new(Role::SeedsOnly, &[CHANNEL]).name(name);
+        let host =
+            self.fleet.prepare(node.settings(&settings.each_ref().map(String::as_str))).await?;
+        self.fleet.start(host).await?;
+        Ok(marker)
     }
 
     /// Starts a bridge beside the agent with this index.

@@ -10,6 +10,7 @@ mod fixture;
 mod gitops;
 mod interruptions;
 mod nodes;
+mod outdated_crd;
 mod pods;
 mod releases;
 mod returns;

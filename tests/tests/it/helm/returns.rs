@@ -2,18 +2,17 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::slot;
-use cairn_tests::fleet::{CHANNEL, Node, Role};
 
 use super::Helm;
-use super::fixture::{OBJECT, TestEnv, condition};
+use super::fixture::{BUSY_EXIT_CODE, OBJECT, TestEnv, condition};
 use super::gitops::{health, health_check};
 
-const WAIT: [&str; 2] = ["--wait", "--timeout=2m"];
+pub(super) const WAIT: [&str; 2] = ["--wait", "--timeout=2m"];
 const BAKES: &str = "--set=steps={50%,100%},bake=1h";
 const FAILS: &str = "--set=steps={50%,100%},bake=1h,gates={breached}";
 
 impl TestEnv {
-    async fn upgrade(&self, version: &str, flags: &[&str]) -> Result<String> {
+    pub(super) async fn upgrade(&self, version: &str, flags: &[&str]) -> Result<String> {
         let upgrade = ["upgrade", "--install", "rules", &self.chart(version), "--reset-values"];
         self.helm(&[&upgrade, flags].concat()).await
     }
@@ -31,7 +30,7 @@ impl TestEnv {
     }
 
     /// Waits until the bridge has applied or dropped the current spec.
-    async fn await_handled(&self) -> Result<()> {
+    pub(super) async fn await_handled(&self) -> Result<()> {
         let path = "{.metadata.uid} {.metadata.generation}={.status.observedUid} {.status.observedGeneration}";
         let is_handled =
             async || Ok(self.status(path).await?.split_once('=').is_some_and(|(a, b)| a == b));
@@ -165,14 +164,7 @@ async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> R
     let _slot = slot::take();
     let mut env = TestEnv::start(Helm::Four, true).await?;
     let [good, bad, fix] = ["2.0.0", "3.0.0", "4.0.0"];
-    let (marker, files) = (env.fleet.path("server-is-down"), env.fleet.path("files"));
-    let settings = [
-        format!("CAIRN_FILES={}", files.display()),
-        format!("CAIRN_ON_ACTIVATE=test ! -e {}", marker.display()),
-    ];
-    let node = Node::new(Role::SeedsOnly, &[CHANNEL]).name("broken");
-    let broken = env.fleet.prepare(node.settings(&[&settings[0], &settings[1]])).await?;
-    env.fleet.start(broken).await?;
+    let marker = env.start_host("broken", 1).await?;
     env.publish_with_file(&[good, bad, fix]).await?;
     let guarded = [&WAIT[..], &["--rollback-on-failure"]].concat();
     env.upgrade(good, &WAIT).await?;
@@ -183,6 +175,10 @@ async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> R
     ensure!(env.upgrade(good, &guarded).await.is_err());
     ensure!(env.status("{.spec.version}").await? == bad);
     env.expect_stalled("Superseded", "stays on 2.0.0").await?;
+    let message = env.status("{.status.conditions[0].message}").await?;
+    let parts = ["broken rejected 2.0.0", "`cairn rollout 3.0.0"];
+    ensure!(parts.iter().all(|part| message.contains(part)), "{message}");
+    ensure!(!message.contains("2.0.0 is live"), "{message}");
     env.upgrade(bad, &[BAKES]).await?;
     env.await_handled().await?;
     let message = env.status("{.status.conditions[0].message}").await?;
@@ -194,5 +190,50 @@ async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> R
     ensure!(message.contains("failed within maxFailing: broken"), "{message}");
     let versions = env.versions().await?;
     ensure!(versions == [good, bad, good, fix], "{versions:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
+async fn a_stuck_helm_rollback_can_be_corrected_but_not_undone() -> Result<()> {
+    let _slot = slot::take();
+    let mut env = TestEnv::start(Helm::Four, true).await?;
+    let [too_old, good, bad] = ["2.0.0", "3.0.0", "4.0.0"];
+    let players = env.start_host("busy", BUSY_EXIT_CODE).await?;
+    env.publish_with_file(&[too_old, good, bad]).await?;
+    let roll_back = async |revision: &[&str]| {
+        env.helm(&[&["rollback", "rules"], revision].concat()).await?;
+        env.await_handled().await
+    };
+    let expect_stuck_on = async |version: &str| {
+        let is_desired = async || Ok(env.history("version").await?[0] == version);
+        env.until(version, is_desired).await?;
+        let ready = env.status(r#"{.status.conditions[?(@.type=="Ready")].status}"#).await?;
+        ensure!(ready == "False", "the busy server does not hold the rollback to {version}");
+        Ok(())
+    };
+    for version in [too_old, good, bad] {
+        env.upgrade(version, &WAIT).await?;
+    }
+
+    // A plain second rollback names the version that the hosts have just left.
+    std::fs::write(&players, "")?;
+    roll_back(&[]).await?;
+    expect_stuck_on(good).await?;
+    roll_back(&[]).await?;
+    env.expect_stalled("Superseded", "stays on 3.0.0").await?;
+    std::fs::remove_file(&players)?;
+    env.upgrade(good, &WAIT).await?;
+    env.upgrade(bad, &WAIT).await?;
+
+    // On call goes one revision too far, and then names the right one.
+    std::fs::write(&players, "")?;
+    roll_back(&["1"]).await?;
+    expect_stuck_on(too_old).await?;
+    roll_back(&["2"]).await?;
+    std::fs::remove_file(&players)?;
+    env.await_reason(OBJECT, "Live").await?;
+    let versions = env.versions().await?;
+    ensure!(versions == [too_old, good, bad, good, bad, too_old, good], "{versions:?}");
     Ok(())
 }
