@@ -23,12 +23,20 @@ pub struct Attempt {
     is_handled: bool,
     /// The generation that this bridge wrote, until its agent reports it; else 0.
     written_generation: u64,
+    /// Whether another bridge has compared the request with a later generation than this one's agent has.
+    is_behind: bool,
 }
 
 impl Attempt {
     /// Starts with a request that some bridge first saw at `queued_ms`, in milliseconds since the Unix epoch.
     pub fn new(queued_ms: u64) -> Attempt {
-        Attempt { queued_ms, baseline: None, is_handled: false, written_generation: 0 }
+        Attempt {
+            queued_ms,
+            baseline: None,
+            is_handled: false,
+            written_generation: 0,
+            is_behind: false,
+        }
     }
 
     /// Returns the time since which the request is queued, or `None` once it is handled.
@@ -55,7 +63,7 @@ impl Attempt {
     /// refused. Neither is final without the coordinator, because the agent's record may be outdated.
     pub fn on_not_released(&mut self, refusal: Option<&Report>, status: &Status) {
         let is_final = refusal.is_none_or(|report| report.reason == "WentBack");
-        self.is_handled |= is_final && status.coordinator.is_usable();
+        self.is_handled |= is_final && status.coordinator.is_usable() && !self.is_behind;
     }
 
     /// Returns whether the request should be released now. `time_ms` must be read after `current`.
@@ -72,6 +80,8 @@ impl Attempt {
     ) -> Result<bool, Report> {
         self.check_synced(current, status)?;
         self.written_generation = 0;
+        // A handled request counts as decided at that generation, so a decision on an older one is not final.
+        self.is_behind = Some(current.generation) < ledger.seen_at();
         if request.is_recorded(site, current, self.is_handled, ledger.seen_at())
             || self.is_superseded(current, time_ms)
         {
@@ -191,6 +201,24 @@ mod tests {
         assert!(is_due(&mut attempt, &unfrozen, &running()));
         attempt.on_not_released(Some(&Report::stalled("WentBack", "")), &running());
         assert!(!is_due(&mut attempt, &unfrozen, &running()));
+    }
+
+    #[test]
+    fn a_decision_is_not_final_if_another_bridge_has_seen_a_later_generation() {
+        let (request, stale) = (request("1.1.0", 1), channel(ROLLOUT, "x"));
+        let newer = after(&stale, CONTROLLER, 0);
+        let mut ledger = Ledger::default();
+        ledger.record(&request, "h/p", None, None);
+        ledger.learn(&request.origin, &newer, &[]);
+        let mut attempt = Attempt::new(QUEUED_MS);
+        for (current, is_handled) in [(&stale, false), (&newer, true)] {
+            assert_eq!(
+                attempt.is_due((&request, &ledger), &site(), current, &running(), 0),
+                Ok(true)
+            );
+            attempt.on_not_released(None, &running());
+            assert_eq!(attempt.queued_ms().is_none(), is_handled);
+        }
     }
 
     #[test]

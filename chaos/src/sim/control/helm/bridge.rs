@@ -71,7 +71,7 @@ impl Cluster {
         let Bridge { site, task } = self.processes[slot].as_mut()?.bridge.as_mut()?;
         let (object, task) = (release.object.as_mut()?, task.as_mut()?);
         let request = &object.request;
-        if !task.attempt.is_due(request, site, &view, &status, time_ms).ok()? {
+        if !task.attempt.is_due((request, &release.ledger), site, &view, &status, time_ms).ok()? {
             task.idle_at = Some(view.generation);
             return None;
         }
