@@ -2,7 +2,8 @@
 //!
 //! Helm restores a revision by itself only after an upgrade. An upgrade to the chart that is already applied changes
 //! only the annotation, and its rollback overwrites that. So the status cannot show that there was none: a bridge must
-//! have watched the object.
+//! have watched the object. An upgrade that fails in a hook changes nothing at all, so the revision that Helm would then
+//! restore is never taken for a correction.
 
 use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Step};
@@ -41,7 +42,7 @@ impl Ledger {
     /// Lifts the hold of a version that Helm has restored, if a person has named it. Call it before [`Ledger::action`].
     pub fn accept_correction(&mut self, trail: &Trail, current: &Channel, history: &[Step]) {
         let steps = if history.is_empty() { &current.chain } else { up_to(current, history) };
-        if !self.is_correction(trail, current, steps) {
+        if !self.is_correction(trail, steps) {
             return;
         }
         let mut lifted = self.clone();
@@ -52,7 +53,7 @@ impl Ledger {
         }
     }
 
-    fn is_correction(&self, trail: &Trail, current: &Channel, steps: &[Step]) -> bool {
+    fn is_correction(&self, trail: &Trail, steps: &[Step]) -> bool {
         let ([now, last, ..], Some(before)) = (&self.specs[..], trail.before) else { return false };
         let Some(named) = &now.version else { return false };
         // Flux's adoption of a release also lowers the number.
@@ -69,20 +70,28 @@ impl Ledger {
         if since.any(|step| is_manual(step) && step.kind != Some(Kind::Continuation)) {
             return false;
         }
-        // A repeated `helm rollback` names the version that the first one has left.
-        last_left(current, steps).is_some_and(|left| !left.contains(&named))
+        // An upgrade that fails in a hook never touches the object. Helm then restores its last successful revision,
+        // which is normally the last upgrade that released a version, or a spec since.
+        let earlier = &self.specs[1..];
+        let Some(upgrade) = earlier
+            .iter()
+            .position(|one| one.went_live && one.has_released() && !one.helm_rollback)
+        else {
+            return false;
+        };
+        if earlier[..=upgrade].iter().any(|one| one.named() == Some(named)) {
+            return false;
+        }
+        is_passed_over(named, steps)
     }
 }
 
-/// Returns the last version that all hosts had before the current one, and those that only canaries have had since.
-/// It is `None` if `steps` do not reach back so far.
-fn last_left<'a>(current: &Channel, steps: &'a [Step]) -> Option<Vec<&'a String>> {
-    let mut left = Vec::new();
-    for step in steps.iter().filter(|step| Some(step.digest) != current.digest) {
-        left.push(&step.version);
-        if step.step.is_none() {
-            return Some(left);
-        }
-    }
-    None
+/// Returns whether the latest rollbacks went past `version`: the hosts had it before the last release and not since, and no
+/// earlier rollback had removed it. So it is not the version that they last left, which a repeated `helm rollback` names.
+fn is_passed_over(version: &str, steps: &[Step]) -> bool {
+    let release = steps.iter().position(|step| step.kind == Some(Kind::Release));
+    let live = steps.iter().position(|step| step.version == version && step.step.is_none());
+    release.zip(live).is_some_and(|(release, live)| {
+        release < live && steps[release..live].iter().all(|step| step.kind != Some(Kind::Rollback))
+    })
 }

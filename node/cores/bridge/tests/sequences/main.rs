@@ -74,6 +74,8 @@ enum Step {
     Recover,
     /// An upgrade with `--rollback-on-failure` to the chart that is applied, and not ready.
     GuardedRepeat,
+    /// An upgrade with `--rollback-on-failure` that fails in a hook, before it touches the object.
+    GuardedHook,
 }
 
 use Fate::*;
@@ -81,7 +83,7 @@ use Step::*;
 
 /// The number of leading [`STEPS`] in the longest search. The others need a longer past, which a search of their own has.
 const BASIC_STEPS_COUNT: usize = 25;
-const STEPS: [Step; 36] = [
+const STEPS: [Step; 37] = [
     Upgrade(Good),
     Upgrade(FailsCanary),
     Upgrade(Unfinished),
@@ -118,6 +120,7 @@ const STEPS: [Step; 36] = [
     SlowGuardedDowngrade,
     Recover,
     GuardedRepeat,
+    GuardedHook,
 ];
 
 /// The object in the API server.
@@ -156,8 +159,19 @@ struct Coverage {
     excused_count: usize,
     /// Those that end in Helm's rollback of an upgrade that has become ready after its timeout.
     late_count: usize,
-    /// Those in which Helm brings back a version while no bridge runs, and no bridge has seen it leave the hosts.
+    /// Those in which Helm brings back a version after an upgrade that [no bridge has seen](is_unseen).
     unseen_count: usize,
+}
+
+/// Returns whether Helm has restored a revision after an upgrade that no bridge could see, and the bridge also lacks the
+/// record of what Helm counts as successful, or of what the hosts have left. The manual lists these limits.
+fn is_unseen(steps: &[Step]) -> bool {
+    let Some(hook) = steps.iter().rposition(|step| *step == GuardedHook) else {
+        return matches!(steps, [.., Recreate, Restart, _] | [.., Restart, _, ReleaseByHand, _]);
+    };
+    let hides =
+        |step| matches!(step, SlowUpgrade | ReleaseByHand | Recreate | Restart | GuardedHook);
+    steps[..hook].iter().copied().any(hides)
 }
 
 /// Checks every continuation of up to `length` of these steps.
@@ -166,11 +180,7 @@ fn explore(world: &World, steps: &[Step], length: usize, coverage: &mut Coverage
         coverage.sequences_count += 1;
         coverage.excused_count += usize::from(next.is_excused());
         coverage.late_count += usize::from(next.is_late);
-        let is_unseen = matches!(
-            next.steps[..],
-            [.., Recreate, Restart, _] | [.., Restart, _, ReleaseByHand, _]
-        );
-        if next.violation == Some(Property::StaysRolledBack) && is_unseen {
+        if next.violation == Some(Property::StaysRolledBack) && is_unseen(&next.steps) {
             coverage.unseen_count += 1;
             continue;
         }
@@ -204,15 +214,15 @@ fn every_sequence_of_three_steps_has_the_properties() {
 #[test]
 #[ignore = "slow: four hundred thousand sequences"]
 fn every_sequence_of_four_steps_has_the_properties() {
-    check_all(&[], &STEPS, 4, 350_000, [40, 0]);
-    check_all(&[Upgrade(Good); 2], &STEPS, 3, 30_000, [10, 0]);
+    check_all(&[], &STEPS, 4, 400_000, [50, 3]);
+    check_all(&[Upgrade(Good); 2], &STEPS, 3, 30_000, [10, 3]);
 }
 
 #[test]
 #[ignore = "long: four million sequences"]
 fn every_sequence_of_five_steps_has_the_properties() {
     check_all(&[], &STEPS[..BASIC_STEPS_COUNT], 5, 2_500_000, [204, 0]);
-    check_all(&[Upgrade(Good); 2], &STEPS, 4, 900_000, [253, 13]);
+    check_all(&[Upgrade(Good); 2], &STEPS, 4, 1_000_000, [272, 109]);
 }
 
 #[test]
@@ -346,5 +356,19 @@ fn the_first_sync_of_argo_cd_is_an_upgrade_or_an_edit_unless_it_names_the_preced
     ] {
         let world = World::after_all(steps);
         assert_eq!(world.live(), live, "{steps:?}");
+    }
+}
+
+#[test]
+fn helms_rollback_after_a_failed_hook_is_no_correction() {
+    for steps in [
+        &[Upgrade(Good), Upgrade(Good), StuckRollback(None), StuckRollback(Some(1)), GuardedHook][..],
+        &[Upgrade(Good), Upgrade(Good), Downgrade, StuckRollback(Some(1)), GuardedHook],
+        &[Upgrade(Good), StuckRollback(None), SlowUpgrade, StuckRollback(None), GuardedHook],
+        &[Upgrade(Good), Hotfix, StuckRollback(None), GuardedHook],
+        // A person's repeated command looks the same.
+        &[Upgrade(Good), Hotfix, StuckRollback(None), HelmRollback],
+    ] {
+        assert_eq!(World::after_all(steps).live(), 1, "{steps:?}");
     }
 }

@@ -105,6 +105,7 @@ impl World {
             | Step::SlowUpgrade
             | Step::SlowGuardedDowngrade
             | Step::GuardedRepeat
+            | Step::GuardedHook
             | Step::MoveToArgo
             | Step::MoveToFlux
                 if self.has_argo =>
@@ -137,6 +138,12 @@ impl World {
                 next.roll_back_on_failure()?;
             }
             Step::Recover => next.recover()?,
+            Step::GuardedHook => {
+                let chart = (Version(number, Fate::Good), Values::Staged(0));
+                let rendered = next.next_revision();
+                next.revisions.push(Revision { chart, rendered, is_successful: false });
+                next.roll_back_on_failure()?;
+            }
             Step::GuardedRepeat => {
                 (!self.is_ready).then_some(())?;
                 let revision = next.next_revision();
