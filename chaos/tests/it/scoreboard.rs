@@ -30,7 +30,9 @@ fn scoreboard_is_unchanged() {
     let selected = std::env::var("CAIRN_SCOREBOARD_ROWS").unwrap_or_default();
     let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
     let mut cases = Case::all();
-    cases.retain(|case| words(&case.to_string()).contains(&words(&selected)));
+    cases.retain(|case| {
+        selected.split(',').any(|part| words(&case.to_string()).contains(&words(part)))
+    });
     assert!(!cases.is_empty(), "no row has `{selected}`");
 
     let expected = std::fs::read_to_string(SNAPSHOT).unwrap();

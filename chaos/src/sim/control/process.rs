@@ -108,6 +108,7 @@ pub(super) struct SimHost {
     pub(super) has_fleet_id: bool,
     pub(super) is_leaving: bool,
     pub(super) is_disk_hung: bool,
+    pub(super) is_disk_low: bool,
     pub(super) keys: Arc<KeyList>,
     /// The simulation's time.
     pub(super) now: Time,
@@ -176,6 +177,7 @@ impl Host for SimHost {
             reinstated_keys: self.reinstated_keys.clone(),
             has_fleet_id: self.has_fleet_id,
             leaving: self.is_leaving,
+            disk_low: self.is_disk_low,
             disk_hung: self.is_disk_hung,
             time_ms: wall_ms(self.now),
             ..Facts::default()

@@ -20,6 +20,9 @@ pub(super) enum Program {
     Probed,
     /// A supervised web service with a request scope.
     Service,
+    /// As `Service`, but each worker ends after some requests and is replaced, as with gunicorn's `--max-requests`.
+    /// It lasts less than a bake time.
+    Recycled,
 }
 
 /// The fleet and the first step.
@@ -27,6 +30,8 @@ pub(super) enum Program {
 pub(super) enum Place {
     /// Half of the hosts, by a label.
     Hosts,
+    /// Two of ten hosts, by a label.
+    TenHosts,
     /// Half of the pods, by a label.
     Sidecars,
     /// A percentage of `count` pods. The second step has five times as many.
@@ -76,6 +81,20 @@ pub(super) enum Incident {
     LaterDeploy,
     LaterScaleIn,
     LaterLoss,
+    /// The canaries are cut off from all other nodes for 20 s.
+    ShortPartition,
+    /// As `ShortPartition`, for 90 s. It can outlast the first attempt.
+    LongPartition,
+    /// The disk of one host of the last step fills up before the rollout, and stays full.
+    FullDisk,
+    /// As `FullDisk`, with `--max-failing 1`.
+    ToleratedDisk,
+    /// As `ToleratedDisk`, on one of the canaries.
+    FullCanary,
+    /// Every server is replaced once, one after another, within 12 s.
+    RollingUpdate,
+    /// The hosts without the label always get few requests, so their workers last many bake times.
+    QuietBaseline,
 }
 
 /// The effect of the new version on a server soon after loading it, on a match in its second half, or on a job.
@@ -105,6 +124,10 @@ pub(super) enum Harm {
     HangTimeout,
     /// They hang for good, and fill a pool of workers, so that no more begin.
     FullPool,
+    /// Every host or pod that runs the version vanishes, and is replaced a minute later.
+    KillsHost,
+    /// As `KillsHost`, on every tenth. None of these has the label.
+    KillsTenth,
 }
 
 /// One row of the scoreboard.
@@ -135,16 +158,37 @@ impl Program {
     pub(super) fn plays_matches(self) -> bool {
         matches!(self, Program::Match | Program::PinnedMatch | Program::WarmMatch)
     }
+
+    pub(super) fn serves_requests(self) -> bool {
+        matches!(self, Program::Service | Program::Recycled)
+    }
+}
+
+impl Place {
+    pub(super) fn has_pods(self) -> bool {
+        matches!(self, Place::Sidecars | Place::Share { .. })
+    }
 }
 
 impl Incident {
+    /// Returns whether the pipeline has `--max-failing 1`.
+    pub(super) fn is_tolerated(self) -> bool {
+        matches!(self, Incident::ToleratedLoss | Incident::ToleratedDisk | Incident::FullCanary)
+    }
+
+    pub(super) fn precedes_rollout(self) -> bool {
+        use Incident::*;
+        matches!(self, EarlierDeploy | NoPlayers | FullDisk | ToleratedDisk | FullCanary)
+    }
+
     pub(super) fn is_in_second_step(self) -> bool {
         matches!(self, Incident::LaterDeploy | Incident::LaterScaleIn | Incident::LaterLoss)
     }
 }
 
 impl Case {
-    /// Returns every program with each incident and with each harm, and every other pair of values at least once.
+    /// Returns every row. Each of `PROGRAMS` meets each of `INCIDENTS` and of `HARMS`, and every other pair of these
+    /// values occurs at least once. The remaining values have selected rows, because each row costs CI time.
     #[must_use]
     pub fn all() -> Vec<Case> {
         let places = [Place::Hosts, Place::Sidecars];
@@ -184,6 +228,9 @@ impl Case {
             );
         }
         all.extend(Case::with_percentages());
+        all.extend(Case::with_silent_canaries());
+        all.extend(Case::with_full_disks());
+        all.extend(Case::with_replaced_servers());
         all.sort_unstable();
         all.dedup();
         all
@@ -211,11 +258,74 @@ impl Case {
         all
     }
 
+    /// Returns both sides of the rules for lost hosts: silence that the network causes, and that the version does.
+    fn with_silent_canaries() -> Vec<Case> {
+        use {Harm::*, Incident::*, Program::*};
+        let mut all = Vec::new();
+        for place in [Place::Hosts, Place::Sidecars] {
+            let [server, matches] = [Supervised, Match].map(|program| Case::plain(program, place));
+            for incident in [ShortPartition, LongPartition] {
+                all.extend([server, matches].map(|case| Case { incident, ..case }));
+                // The crashes begin while the canaries are cut off.
+                all.push(Case { incident, harm: LateSignal, ..server });
+            }
+            all.extend([server, matches].map(|case| Case { harm: KillsHost, ..case }));
+            // These incidents can excuse a loss.
+            let excuses = [ToleratedLoss, ShortPartition];
+            all.extend(excuses.map(|incident| Case { incident, harm: KillsHost, ..server }));
+        }
+        for place in [Place::TenHosts, Place::Share { percent: 10, count: 10 }] {
+            let server = Case::plain(Supervised, place);
+            all.extend([KillsHost, KillsTenth].map(|harm| Case { harm, ..server }));
+        }
+        all
+    }
+
+    /// Returns the cases in which a host cannot store the version. A tolerance for it must not let harm through.
+    fn with_full_disks() -> Vec<Case> {
+        use {Harm::*, Incident::*};
+        let server = Case::plain(Program::Supervised, Place::Hosts);
+        let mut all = Vec::from(
+            [FullDisk, ToleratedDisk, FullCanary].map(|incident| Case { incident, ..server }),
+        );
+        all.extend([Signal, KillsHost].map(|harm| Case { incident: FullCanary, harm, ..server }));
+        all.push(Case { incident: FullCanary, ..Case::plain(Program::Match, Place::Hosts) });
+        all
+    }
+
+    /// Returns the cases in which servers end cleanly. Bake time must add up across recycled workers, and must not
+    /// across a rolling update.
+    fn with_replaced_servers() -> Vec<Case> {
+        use {Harm::*, Incident::*};
+        let mut all = Vec::new();
+        for place in [Place::Hosts, Place::Sidecars] {
+            let server = Case::plain(Program::Supervised, place);
+            all.push(Case { harm: LateSignal, ..server });
+            for exit in [Exit::Orderly, Exit::Zero, Exit::Signal] {
+                let updated = Case { exit, incident: RollingUpdate, ..server };
+                all.extend([updated, Case { harm: LateSignal, ..updated }]);
+            }
+            for exit in [Exit::Orderly, Exit::Zero] {
+                let workers = Case { exit, ..Case::plain(Program::Recycled, place) };
+                all.extend([workers, Case { incident: QuietBaseline, ..workers }]);
+            }
+        }
+        let workers = Case::plain(Program::Recycled, Place::Hosts);
+        for incident in [Incident::None, QuietBaseline] {
+            all.extend([Signal, ExitZero, ThirdFail].map(|harm| Case {
+                incident,
+                harm,
+                ..workers
+            }));
+        }
+        all
+    }
+
     /// Returns a program with its most common ending, and without a fault.
     fn plain(program: Program, place: Place) -> Case {
         let exit = match program {
             Program::Match | Program::PinnedMatch | Program::WarmMatch => Exit::Orderly,
-            Program::Job => Exit::Zero,
+            Program::Job | Program::Recycled => Exit::Zero,
             Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
                 Exit::Signal
             }

@@ -14,11 +14,20 @@ use super::super::{CHANNEL, CONTROLLERS, GameRollout};
 use super::case::{Case, Exit, Harm, Incident, Place, Program};
 use super::seat::{Frame, Seat};
 use crate::sim::rng::Rng;
+use crate::sim::world::SimEvent;
 
 const SEATS_PER_HOST: usize = 4;
 const POWER_LOSS: Duration = Duration::from_secs(25);
 const BURST: Duration = Duration::from_secs(4);
 const SHORT_OUTAGE: Duration = Duration::from_secs(20);
+const SHORT_PARTITION: Duration = Duration::from_secs(20);
+const LONG_PARTITION: Duration = Duration::from_secs(90);
+/// It ends before a late crash would have come, so that every canary's server is replaced before it crashes.
+const ROLLING_UPDATE: Duration = Duration::from_secs(12);
+/// The time for which a host survives a version that kills it. It dies after an incident has begun.
+const KILL_ONSET: Duration = Duration::from_secs(12);
+/// The time until a new machine replaces one that the version has killed.
+const REPLACEMENT: Duration = Duration::from_secs(60);
 /// The time from a host's start until its first job.
 const FIRST_JOB: Duration = Duration::from_secs(15);
 
@@ -41,7 +50,7 @@ impl Hosts {
         let now = fleet.cluster.world.now;
         let has_job = case.program == Program::Job;
         let count = match case.place {
-            Place::Hosts => SEATS_PER_HOST,
+            Place::Hosts | Place::TenHosts => SEATS_PER_HOST,
             Place::Sidecars | Place::Share { .. } => 1 + usize::from(has_job),
         };
         let seat = |slot: usize, index: usize| {
@@ -70,6 +79,12 @@ impl Hosts {
         if self.incident_at.is_some_and(|at| is_reached(at, frame.now)) {
             self.apply_incident(fleet, slot);
         }
+        if self.case.incident == Incident::RollingUpdate {
+            self.update_in_turn(fleet, slot);
+        }
+        if self.is_killed_by_version(slot, frame) {
+            self.stop_host(fleet, slot, None, REPLACEMENT);
+        }
         let is_due = |seat: &Seat| seat.starts_at.is_some_and(|at| at <= frame.now);
         if fleet.cluster.machines[slot].is_none() && self.seats[slot].iter().any(is_due) {
             fleet.start_host(slot);
@@ -84,10 +99,10 @@ impl Hosts {
         for index in 0..self.seats[slot].len() {
             let Some(exit) = self.seats[slot][index].run_frame(frame) else { continue };
             self.end(fleet, slot, index, exit);
-            if program == Program::Unsupervised && place == Place::Hosts {
+            if program == Program::Unsupervised && !place.has_pods() {
                 self.seats[slot][index].starts_at = None;
             } else if (program == Program::Unsupervised || program.plays_matches())
-                && place != Place::Hosts
+                && place.has_pods()
             {
                 return fleet.cluster.leave(slot, false);
             }
@@ -131,6 +146,8 @@ impl Hosts {
             is_failing: self
                 .incident_at
                 .is_some_and(|at| (at..at.plus(failing_for)).contains(&now)),
+            is_quiet: self.case.incident == Incident::QuietBaseline
+                && slot >= CONTROLLERS + fleet.canaries_count,
             has_players: self.case.incident != Incident::NoPlayers || self.incident_at.is_none(),
             exposure: fleet.served_duration(slot).filter(|_| fleet.target.digest == self.version),
             normal_exit: self.case.exit,
@@ -155,6 +172,7 @@ impl Hosts {
         let Case { incident, place, program, exit, .. } = self.case;
         let count = self.seats[slot].len();
         let is_victim = slot == CONTROLLERS;
+        let is_last = slot == self.seats.len() - 1;
         let is_canary = fleet.served_duration(slot).is_some();
         let is_scale_in = matches!(incident, Incident::CanaryScaleIn | Incident::LaterScaleIn);
         let stopped = match incident {
@@ -164,11 +182,19 @@ impl Hosts {
                 self.has_victim = true;
                 return self.cut_power(fleet, slot);
             }
-            Incident::ScaleIn if place == Place::Hosts => count - 1..count,
-            Incident::ScaleIn if is_victim || slot == self.seats.len() - 1 => 0..count,
+            Incident::ScaleIn if !place.has_pods() => count - 1..count,
+            Incident::ScaleIn if is_victim || is_last => 0..count,
             Incident::PowerLoss | Incident::LostHost | Incident::ToleratedLoss if is_victim => {
                 return self.cut_power(fleet, slot);
             }
+            Incident::ShortPartition if is_victim => {
+                return cut_off_canaries(fleet, SHORT_PARTITION);
+            }
+            Incident::LongPartition if is_victim => return cut_off_canaries(fleet, LONG_PARTITION),
+            Incident::FullDisk | Incident::ToleratedDisk if is_last => {
+                return fill_disk(fleet, slot);
+            }
+            Incident::FullCanary if is_victim => return fill_disk(fleet, slot),
             _ => return,
         };
         let exit = match exit {
@@ -180,23 +206,58 @@ impl Hosts {
         if is_scale_in || incident == Incident::ScaleIn {
             self.seats[slot].truncate(stopped.start);
         }
-        if place != Place::Hosts {
+        if place.has_pods() {
             fleet.cluster.leave(slot, false);
         }
     }
 
-    fn cut_power(&mut self, fleet: &mut GameRollout, slot: usize) {
-        let frame = self.frame(fleet, slot);
-        let returns = self.case.incident == Incident::PowerLoss;
-        fleet.cluster.observer.timeline.crashes.push(frame.now);
-        fleet
-            .cluster
-            .stop(slot, (returns && self.case.place == Place::Hosts).then_some(POWER_LOSS));
-        for seat in &mut self.seats[slot] {
-            seat.end(Exit::Signal, Frame { now: frame.now.plus(POWER_LOSS), ..frame });
+    /// Replaces the servers of a host whose turn in the rolling update has come. The canaries are first.
+    fn update_in_turn(&mut self, fleet: &mut GameRollout, slot: usize) {
+        let Some(start) = self.incident_at else { return };
+        let count = self.seats[slot].len();
+        let turn = ROLLING_UPDATE / ((self.seats.len() - CONTROLLERS) * count) as u32;
+        for index in 0..count {
+            let position = (slot - CONTROLLERS) * count + index;
+            if is_reached(start.plus(turn * position as u32), fleet.cluster.world.now) {
+                self.end(fleet, slot, index, self.case.exit);
+                if self.case.place.has_pods() {
+                    fleet.cluster.leave(slot, false);
+                }
+            }
         }
+    }
+
+    fn is_killed_by_version(&self, slot: usize, frame: Frame) -> bool {
+        let is_vulnerable = match self.case.harm {
+            Harm::KillsHost => true,
+            Harm::KillsTenth => (slot - CONTROLLERS) % 10 == 9,
+            _ => false,
+        };
+        is_vulnerable && frame.exposure.is_some_and(|exposure| exposure >= KILL_ONSET)
+    }
+
+    fn cut_power(&mut self, fleet: &mut GameRollout, slot: usize) {
+        let returns = self.case.incident == Incident::PowerLoss;
+        let downtime = (returns && !self.case.place.has_pods()).then_some(POWER_LOSS);
+        self.stop_host(fleet, slot, downtime, POWER_LOSS);
         if !returns {
             self.seats[slot].clear();
+        }
+    }
+
+    /// Stops a machine without notice. Its games start again after `pause`: without a downtime, on a new machine.
+    fn stop_host(
+        &mut self,
+        fleet: &mut GameRollout,
+        slot: usize,
+        downtime: Option<Duration>,
+        pause: Duration,
+    ) {
+        let frame = self.frame(fleet, slot);
+        fleet.cluster.observer.timeline.crashes.push(frame.now);
+        fleet.cluster.stop(slot, downtime);
+        for seat in &mut self.seats[slot] {
+            seat.end(Exit::Signal, Frame { now: frame.now.plus(pause), ..frame });
         }
     }
 
@@ -227,6 +288,23 @@ impl Hosts {
             seen.probes[index].record(live.digest, frame.now, result);
         }
     }
+}
+
+/// Cuts off the slots with the label, and so also the pods that start there. etcd stays with the controllers.
+fn cut_off_canaries(fleet: &mut GameRollout, period: Duration) {
+    let world = &mut fleet.cluster.world;
+    world.network.side[CONTROLLERS..CONTROLLERS + fleet.canaries_count].fill(1);
+    world.break_links_across();
+    world.after(period, SimEvent::Heal);
+}
+
+/// Fills a disk for good. Its agent reports that, and drops the content that peers send.
+fn fill_disk(fleet: &mut GameRollout, slot: usize) {
+    fleet.cluster.world.nodes[slot].disk.is_full = true;
+    if let Some(process) = &mut fleet.cluster.processes[slot] {
+        process.host.is_disk_low = true;
+    }
+    fleet.cluster.log(format!("the disk of {} is full", fleet.cluster.name(slot)));
 }
 
 /// Gives processes that started in the same frame different ids.

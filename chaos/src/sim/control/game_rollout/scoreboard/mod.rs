@@ -79,7 +79,7 @@ struct Pipeline {
 impl Score {
     /// The heading of the columns that a score is displayed in.
     pub const HEADING: &str = "program       place     ends by  harm          incident       \
-        result          rerun           next version    reach  wrong  findings";
+        result          rerun           next version    reach  mark   findings";
 
     /// Simulates a case. `verbose` prints its events.
     #[must_use]
@@ -124,6 +124,24 @@ impl Score {
                 && self.next_version.is_some_and(Outcome::is_live)
         }
     }
+
+    /// Returns whether a healthy version was rolled back before it went live. With `FewPlayers`, the pipeline
+    /// itself has asked for that.
+    fn needs_rerun(&self) -> bool {
+        self.case.harm == Harm::None
+            && self.case.incident != Incident::FewPlayers
+            && self.rerun.is_some_and(Outcome::is_live)
+    }
+
+    fn mark(&self) -> &'static str {
+        if !self.is_right() {
+            "WRONG"
+        } else if self.needs_rerun() {
+            "RERUN"
+        } else {
+            "-"
+        }
+    }
 }
 
 impl Outcome {
@@ -134,14 +152,15 @@ impl Outcome {
 
 impl Pipeline {
     fn start(case: Case, verbose: bool) -> Pipeline {
-        let canaries_count = if case.place == Place::Hosts { 2 } else { 3 };
+        let canaries_count = if case.place.has_pods() { 3 } else { 2 };
         let nodes_max = match case.place {
             Place::Share { count, .. } => CONTROLLERS + count,
+            Place::TenHosts => CONTROLLERS + 10,
             Place::Hosts | Place::Sidecars => CONTROLLERS + canaries_count * 2,
         } as u32;
         let config = Config { nodes_max, has_games: true, verbose, ..Config::default() };
         let mut fleet = GameRollout { canaries_count, ..GameRollout::new(0, &config) };
-        if case.place != Place::Hosts {
+        if case.place.has_pods() {
             fleet.cluster.world.faults.ephemeral_from = CONTROLLERS;
         }
         fleet.release_baseline();
@@ -150,7 +169,7 @@ impl Pipeline {
             Pipeline { case, fleet, hosts, findings: BTreeSet::new(), reasons: Vec::new() };
         pipeline.run_for(WARM_UP);
         let delay = match case.incident {
-            Incident::EarlierDeploy | Incident::NoPlayers => FRAME,
+            incident if incident.precedes_rollout() => FRAME,
             Incident::CanaryScaleIn => LEAD_TIME + BAKE * 3 / 5,
             _ => LEAD_TIME + INCIDENT_DELAY,
         };
@@ -186,11 +205,11 @@ impl Pipeline {
             Place::Share { percent, .. } => {
                 [100, 500].map(|scale| Step::BasisPoints(percent * scale)).into()
             }
-            Place::Hosts | Place::Sidecars => vec![Step::Label(LABEL.to_owned())],
+            Place::Hosts | Place::TenHosts | Place::Sidecars => vec![Step::Label(LABEL.to_owned())],
         };
         let mut strategy = plan::strategy(steps, BAKE).ok();
         if let Some(strategy) = &mut strategy {
-            strategy.gates.failing_max = (self.case.incident == Incident::ToleratedLoss).into();
+            strategy.gates.failing_max = self.case.incident.is_tolerated().into();
             strategy.limits.rolls_back_on_stall = true;
             let is_held = self.case.incident == Incident::FewPlayers && self.reasons.is_empty();
             strategy.limits.evaluations_min = is_held.then_some(u32::MAX);
@@ -257,7 +276,7 @@ impl fmt::Display for Score {
             write!(f, "{text:16}")?;
         }
         let findings = Vec::from_iter(self.findings.iter().map(String::as_str)).join(" ");
-        let mark = if self.is_right() { "-" } else { "WRONG" };
+        let mark = self.mark();
         let reach = self.reach.map_or("-".to_owned(), |percent| format!("{percent}%"));
         write!(f, "{reach:7}{mark:7}{}", if findings.is_empty() { "-" } else { &findings })
     }

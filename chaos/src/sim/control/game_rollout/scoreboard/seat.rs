@@ -21,6 +21,8 @@ const ONSET: Duration = Duration::from_secs(4);
 const LATE_ONSET: Duration = Duration::from_secs(25);
 const START: Duration = Duration::from_secs(1);
 const REPEATED_HANG: Duration = Duration::from_secs(13);
+/// The requests after which a worker is recycled: `--max-requests 100 --max-requests-jitter 100`.
+const WORKER_REQUESTS: (u64, u64) = (100, 200);
 
 pub(super) struct Seat {
     pub(super) program: Program,
@@ -44,6 +46,8 @@ struct Process {
     /// The start, or the end of the last hang.
     working_since: Time,
     service: Service,
+    /// The number of requests after which it is recycled.
+    requests_max: Option<u64>,
     /// Whether its host served the version under test at its start.
     began_on_version: bool,
 }
@@ -59,6 +63,8 @@ pub(super) struct Frame {
     pub(super) incident: Incident,
     /// Whether the incident fails all requests on this host.
     pub(super) is_failing: bool,
+    /// Whether this host gets fewer requests than the canaries.
+    pub(super) is_quiet: bool,
 }
 
 impl Seat {
@@ -82,6 +88,9 @@ impl Seat {
             }
             return None;
         }
+        if process.requests_max.is_some_and(|max| process.service.requests_count >= max) {
+            return Some(frame.normal_exit);
+        }
         let allocated = process.allocated?;
         let is_pinned = self.program == Program::PinnedMatch && !process.began_on_version;
         let onset = if self.harm == Harm::LateSignal { LATE_ONSET } else { ONSET };
@@ -103,7 +112,9 @@ impl Seat {
             | Harm::ThirdFail
             | Harm::HangSome
             | Harm::HangTimeout
-            | Harm::FullPool => None,
+            | Harm::FullPool
+            | Harm::KillsHost
+            | Harm::KillsTenth => None,
             Harm::Signal | Harm::AtStart | Harm::LateSignal => Some(Exit::Signal),
             Harm::Error => Some(Exit::Error),
             Harm::ExitZero => Some(Exit::Zero),
@@ -118,7 +129,7 @@ impl Seat {
 
     /// Returns a service's requests in this frame.
     pub(super) fn serve(&mut self, frame: Frame) -> Option<Requests> {
-        let process = self.process.as_mut().filter(|_| self.program == Program::Service)?;
+        let process = self.process.as_mut().filter(|_| self.program.serves_requests())?;
         let (requests, is_stalled) = process.service.run_frame(self.harm, frame, &mut self.rng);
         process.hung_at = is_stalled.then(|| process.hung_at.unwrap_or(frame.now));
         Some(requests)
@@ -130,9 +141,11 @@ impl Seat {
                 Some(self.rng.duration(MATCH))
             }
             Program::Job => Some(JOB),
-            Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
-                None
-            }
+            Program::Supervised
+            | Program::Unsupervised
+            | Program::Probed
+            | Program::Service
+            | Program::Recycled => None,
         };
         let allocated = match self.program {
             Program::WarmMatch => {
@@ -140,6 +153,8 @@ impl Seat {
             }
             _ => Some(now),
         };
+        let requests_max = (self.program == Program::Recycled)
+            .then(|| self.rng.between(WORKER_REQUESTS.0, WORKER_REQUESTS.1));
         self.turn += usize::from(length.is_some());
         self.process = Some(Process {
             started: now,
@@ -148,6 +163,7 @@ impl Seat {
             hung_at: None,
             working_since: now,
             service: Service::default(),
+            requests_max,
             began_on_version: exposure.is_some(),
         });
     }
@@ -189,7 +205,7 @@ impl Seat {
             Program::Match | Program::PinnedMatch => "arena",
             Program::WarmMatch => "match:arena",
             Program::Job => "export",
-            Program::Service => "api",
+            Program::Service | Program::Recycled => "api",
             Program::Probed => return None,
         };
         let allocated = process.allocated.filter(|_| has_players);

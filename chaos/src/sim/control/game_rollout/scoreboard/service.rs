@@ -12,6 +12,8 @@ use super::seat::Frame;
 use crate::sim::rng::Rng;
 
 const REQUESTS_PER_SECOND: u128 = 8;
+/// The share of these that a quiet host gets. Its workers then outlast the first attempt and the rerun.
+const QUIET_PERCENT: u64 = 3;
 const OVERDUE_AFTER: Duration = Duration::from_secs(10);
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(15);
 const WORKERS: usize = 8;
@@ -20,6 +22,8 @@ const WORKERS: usize = 8;
 pub(super) struct Service {
     /// The start of each request that hangs, and whether it is overdue.
     hung: VecDeque<(Time, bool)>,
+    /// The number of requests that have begun.
+    pub(super) requests_count: u64,
 }
 
 impl Service {
@@ -37,11 +41,15 @@ impl Service {
             .count();
         let is_full = harm == Harm::FullPool && self.hung.len() >= WORKERS;
         for _ in (0..arrivals).filter(|_| frame.has_players && !is_full) {
+            if frame.is_quiet && !rng.percent(QUIET_PERCENT) {
+                continue;
+            }
             // A long poll that is declared only counts, when it ends.
             if incident == Incident::LongPolls && !rng.percent(1) {
                 continue;
             }
             counts.begun += 1;
+            self.requests_count += 1;
             let fails = match frame.exposure.map_or(Harm::None, |_| harm) {
                 Harm::HangSome if rng.percent(20) => false,
                 Harm::HangSome | Harm::HangTimeout | Harm::FullPool => {
