@@ -1,5 +1,6 @@
 //! The searches of `nightly`. They take turns, most in rounds of up to two minutes on two cores.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::Read as _;
 use std::ops::Range;
@@ -9,16 +10,26 @@ use crate::{chaos, fuzz, shortcuts};
 
 /// Far above the seeds that tests use.
 const FRESH: Range<u64> = 1 << 32..1 << 40;
-/// The lower half of the simulation's `DEFERRAL_SEEDS`, which select pending and pinned canaries.
-const DEFERRALS: Range<u64> = 1_000_000..1_500_000;
+/// The lower half of a family's seeds, so that the rounds never reach its end.
+const IN_FAMILY: Range<u64> = 0..500_000;
 
-/// The name and flags of each mode of `sim`, the range of its first seed, and the seeds in one round.
-const SIMULATIONS: [(&str, &str, Range<u64>, u64); 5] = [
-    ("control plane", "--control", FRESH, 100),
-    ("games", "--control --games", FRESH, 32),
-    ("pending and pinned canaries", "--control --games", DEFERRALS, 8),
-    ("data plane", "", FRESH, 100),
-    ("disasters", "--disasters", FRESH, 100),
+/// The name and flags of each mode of `sim`, and the seeds in one round.
+const SIMULATIONS: [(&str, &str, u64); 4] = [
+    ("control plane", "--control", 100),
+    ("games", "--control --games", 32),
+    ("data plane", "", 100),
+    ("disasters", "--disasters", 100),
+];
+/// Each value of `sim --family`, and the seeds in one round.
+const FAMILIES: [(&str, u64); 8] = [
+    ("deferrals", 8),
+    ("late-crashes", 4),
+    ("matches", 8),
+    ("harmless-sample", 4),
+    ("harmful-sample", 4),
+    ("young-fleets", 8),
+    ("partitions", 16),
+    ("lost-hosts", 6),
 ];
 /// Rule sets in one round of the differential test.
 const PROGRAMS_COUNT: u64 = 100;
@@ -37,14 +48,22 @@ pub(crate) struct Search {
 pub(crate) fn seeds() -> Result<Vec<Search>, String> {
     let jobs = std::thread::available_parallelism().map_or(1, usize::from);
     let mut searches = Vec::new();
-    for (name, flags, range, count) in SIMULATIONS {
-        searches.push(over_seeds(name, draw(range)?, count, move |seeds| {
-            shortcuts::sim(&words(&format!("{flags} --jobs {jobs} --seeds {seeds:?}")))
-        }));
+    let simulate = move |flags: &str, seeds: Range<u64>| {
+        let args = words(&format!("{flags} --jobs {jobs} --seeds {seeds:?}"));
+        shortcuts::sim_output(&args).map(|output| known_limits_in(&output))
+    };
+    for (name, flags, count) in SIMULATIONS {
+        searches.push(over_seeds(name, draw(FRESH)?, count, move |seeds| simulate(flags, seeds)));
+    }
+    for (name, count) in FAMILIES {
+        let flags = format!("--control --games --family {name}");
+        let check = move |seeds| simulate(&flags, seeds);
+        searches.push(over_seeds(&format!("family {name}"), draw(IN_FAMILY)?, count, check));
     }
     searches.push(over_seeds("back ends", draw(FRESH)?, PROGRAMS_COUNT, |seeds| {
         let first = seeds.start;
-        shortcuts::agree(&words(&format!("--programs {PROGRAMS_COUNT} --batch 50 --seed {first}")))
+        let args = words(&format!("--programs {PROGRAMS_COUNT} --batch 50 --seed {first}"));
+        shortcuts::agree(&args).map(|()| 0)
     }));
     Ok(searches)
 }
@@ -90,20 +109,32 @@ pub(crate) fn out_of_time() -> String {
     "the time budget was spent before it started, and builds count; raise --for".to_owned()
 }
 
+/// `check` returns how many of its seeds met a known limit.
 fn over_seeds(
     name: &str,
     first: u64,
     count: u64,
-    check: impl Fn(Range<u64>) -> Result<(), String> + 'static,
+    check: impl Fn(Range<u64>) -> Result<u64, String> + 'static,
 ) -> Search {
     // Printed now, so that the log of an interrupted run has it too.
     eprintln!("{name}: the first seed is {first}");
+    let limits_count = Cell::new(0);
     let round = move |index: u64| {
         let start = first + index * count;
-        check(start..start + count)?;
-        Ok(format!("{} seeds, {first}..{}", (index + 1) * count, start + count))
+        limits_count.set(limits_count.get() + check(start..start + count)?);
+        let covered = format!("{} seeds, {first}..{}", (index + 1) * count, start + count);
+        Ok(match limits_count.get() {
+            0 => covered,
+            count => format!("{covered}; {count} met a known limit"),
+        })
     };
     Search { name: name.to_owned(), round: Box::new(round) }
+}
+
+/// Adds up the lines of `sim`'s coverage that count a limit which the manual lists.
+fn known_limits_in(output: &str) -> u64 {
+    let counts = output.lines().filter_map(|line| line.split_once("  known limit: "));
+    counts.filter_map(|(count, _)| count.trim().parse::<u64>().ok()).sum()
 }
 
 fn draw(range: Range<u64>) -> Result<u64, String> {
@@ -133,7 +164,7 @@ mod tests {
             let started = Rc::clone(&started);
             over_seeds("search", first, 10, move |seeds| {
                 started.borrow_mut().push(seeds.start);
-                if seeds.contains(&215) { Err(format!("{seeds:?}")) } else { Ok(()) }
+                if seeds.contains(&215) { Err(format!("{seeds:?}")) } else { Ok(0) }
             })
         };
         let outcomes =
@@ -149,6 +180,23 @@ mod tests {
         check(1, &[100], [Ok("10 seeds, 100..110"), Err(&out_of_time())]);
         check(3, &[100, 200, 110], [Ok("20 seeds, 100..120"), Ok("10 seeds, 200..210")]);
         check(6, &[100, 200, 110, 210, 120, 130], [Ok("40 seeds, 100..140"), Err("210..220")]);
+    }
+
+    #[test]
+    fn known_limits_add_up_across_rounds() {
+        let output = "      14  good versions\n       2  known limit: a canary pod ended\n";
+        let search = over_seeds("search", 100, 10, |_| Ok(known_limits_in(output)));
+        assert_eq!((search.round)(0).unwrap(), "10 seeds, 100..110; 2 met a known limit");
+        assert_eq!((search.round)(1).unwrap(), "20 seeds, 100..120; 4 met a known limit");
+    }
+
+    /// xtask does not link the simulation, so that it builds quickly.
+    #[test]
+    fn every_family_of_the_simulation_is_drawn() {
+        let path = crate::step::root().join("chaos/src/sim/control/game_rollout/family.rs");
+        let source = std::fs::read_to_string(path).unwrap();
+        let names = source.split("name: \"").skip(1).filter_map(|rest| rest.split('"').next());
+        assert_eq!(Vec::from_iter(names), FAMILIES.map(|(name, _)| name));
     }
 
     #[test]

@@ -1,13 +1,25 @@
 //! `sim`, `agree` and `golden`: short names for one cargo command each.
 
-use crate::step::{cargo, run};
+use std::process::Command;
+
+use crate::step::{cargo, run, tee};
 use crate::tools;
 
 /// Runs the simulator with the given arguments. The `sim` profile keeps debug assertions and seeded defects.
 pub(crate) fn sim(args: &[String]) -> Result<(), String> {
+    run("simulation", &mut sim_command(args))
+}
+
+/// As [`sim`], and returns a copy of its standard output.
+pub(crate) fn sim_output(args: &[String]) -> Result<String, String> {
+    tee("simulation", &mut sim_command(args))
+}
+
+fn sim_command(args: &[String]) -> Command {
     let mut sim = cargo();
     sim.args(["run", "--quiet", "--locked", "--profile=sim", "-p", "cairn-chaos", "--bin", "sim"]);
-    run("simulation", sim.arg("--").args(args))
+    sim.arg("--").args(args);
+    sim
 }
 
 /// Runs the differential test of the back ends with the given arguments.

@@ -143,7 +143,8 @@ fn harmful_versions_are_stopped_and_good_ones_complete() {
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn a_version_on_which_no_match_is_finished_does_not_pass() {
-    let coverage = sweep(LATE_CRASH_SEEDS, &Config { has_games: true, ..Config::default() });
+    let coverage =
+        sweep(LATE_CRASH_SEEDS.take(12), &Config { has_games: true, ..Config::default() });
     assert!(coverage.of("CrashLateInMatch, TerminatedMatches: Held") > 0, "{coverage}");
 }
 

@@ -1,6 +1,11 @@
 //! Rollouts whose canaries go silent.
 
-use cairn_chaos::sim::control::{Config, LOST_HOST_SEEDS, PARTITION_SEEDS};
+use std::sync::Arc;
+
+use cairn_chaos::sim::control::{
+    Config, KNOWN_LIMIT, LOST_HOST_SEEDS, PARTITION_SEEDS, is_known_limit, run,
+};
+use cairn_chaos::timeline::Timeline;
 
 use crate::control::sweep;
 
@@ -17,6 +22,44 @@ fn thirty_outages_cause_no_rollback() {
         (30, 30),
         "{coverage}"
     );
+}
+
+#[test]
+#[ignore = "slow: a search for a seed"]
+fn only_a_pod_that_ends_in_an_unwitnessed_partition_is_the_known_limit() {
+    // Every eighth seed cuts off match pods, and about a tenth of those meet the limit.
+    let mut reports =
+        PARTITION_SEEDS.skip(110).step_by(8).take(100).map(|seed| run(seed, &config()));
+    let report = reports.find(|report| report.coverage.of(KNOWN_LIMIT) > 0);
+    let report = report.expect("no seed meets the limit: remove it here and from the manual");
+    assert!(report.violations.is_empty(), "{report}");
+
+    let is_limit_after = |change: &dyn Fn(&mut Timeline)| {
+        let mut timeline = report.timeline.clone();
+        change(&mut timeline);
+        is_known_limit(&timeline)
+    };
+    assert!(is_limit_after(&|_| {}));
+    for (from, to) in [("1 of ", "2 of "), ("node.down", "gate.crashed")] {
+        let reword = |timeline: &mut Timeline| {
+            let mut write = timeline.writes.pop().unwrap();
+            write.directive.reason = write.directive.reason.replace(from, to);
+            timeline.writes.push(write);
+        };
+        assert!(!is_limit_after(&reword), "{to}");
+    }
+    let add_witness = |timeline: &mut Timeline| {
+        let mut witness = (*timeline.snapshots.last().unwrap().nodes[0]).clone();
+        (witness.process, witness.side) = (u32::MAX, 1);
+        let witness = Arc::new(witness);
+        timeline.snapshots.iter_mut().for_each(|fleet| fleet.nodes.push(witness.clone()));
+    };
+    assert!(!is_limit_after(&add_witness));
+    let connect_all = |timeline: &mut Timeline| {
+        let nodes = timeline.snapshots.iter_mut().flat_map(|fleet| &mut fleet.nodes);
+        nodes.for_each(|node| Arc::make_mut(node).side = 0);
+    };
+    assert!(!is_limit_after(&connect_all));
 }
 
 #[test]

@@ -1,10 +1,11 @@
 //! `sim --control`: replays or checks seeds of the control-plane mode, or finds its seeded defects.
 
+use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use cairn_chaos::sim::control::{self, BUGS, Config, Coverage, SeededDefect};
+use cairn_chaos::sim::control::{self, BUGS, Config, Coverage, FAMILIES, Family, SeededDefect};
 
 use crate::{DEFECT_SEEDS_MAX, Options, Task};
 
@@ -13,6 +14,31 @@ pub(crate) fn find_defect(name: &str) -> Result<&'static SeededDefect, String> {
         let known: Vec<&str> = BUGS.iter().map(|defect| defect.name).collect();
         format!("--defect: `{name}` is not one of {}", known.join(", "))
     })
+}
+
+pub(crate) fn find_family(name: &str) -> Result<&'static Family, String> {
+    let family = FAMILIES.iter().find(|family| family.name == name);
+    family.ok_or_else(|| format!("--family: `{name}` is not one of the families below"))
+}
+
+/// Returns the first seed and the end of a range that counts from a family's first seed.
+pub(crate) fn seeds_in(family: &Family, range: Range<u64>) -> Result<(u64, u64), String> {
+    let Range { start, end } = family.seeds;
+    if range.start.max(range.end) > end - start {
+        return Err(format!("--family: `{}` has the seeds 0..{}", family.name, end - start));
+    }
+    Ok((start + range.start, start + range.end))
+}
+
+/// Prints the part of the help that lists the families.
+pub(crate) fn print_families() {
+    eprintln!("families, and the seeds that select them without --family:");
+    for Family { name, seeds, description } in &FAMILIES {
+        eprintln!("  {name:<16}{seeds:?}  {description}");
+    }
+    eprintln!(
+        "a run that meets a limit that the manual lists is counted as `known limit`, and is no violation"
+    );
 }
 
 pub(crate) fn run(options: &Options) -> ExitCode {

@@ -26,6 +26,7 @@ options:
   --control       simulate the control plane (by default up to 8 nodes, for 3 minutes);
                   not with --spread, --days or --only
   --games         with --control: one rollout per seed, among games that crash, hang and exit
+  --family NAME   with --games: the scenarios of one family (see below); seeds count from its first
   --disasters     lose zones and every disk, with small logs, sidecars and a timer, on 6 nodes
   --jobs N        threads for --seeds (default 2)
   --nodes N       nodes of the fleet (default 5)
@@ -61,6 +62,7 @@ struct Options {
     defect: Option<&'static SeededDefect>,
     is_control: bool,
     has_games: bool,
+    family: Option<&'static sim::control::Family>,
     control_defect: Option<&'static sim::control::SeededDefect>,
     nodes: Option<u32>,
     duration: Option<Duration>,
@@ -80,6 +82,7 @@ fn parse_options() -> Result<Options, String> {
         // Parsed first, because it determines which names `--defect` accepts.
         is_control: std::env::args().any(|argument| argument == "--control"),
         has_games: false,
+        family: None,
         control_defect: None,
         nodes: None,
         duration: None,
@@ -120,6 +123,12 @@ fn parse_options() -> Result<Options, String> {
         Task::Check => seeds.ok_or("--seed or --seeds is missing")?,
         _ => seeds.unwrap_or((1, 2)),
     };
+    if let Some(family) = options.family {
+        if !options.has_games {
+            return Err("--family needs --control --games".to_owned());
+        }
+        (options.first, options.end) = control::seeds_in(family, options.first..options.end)?;
+    }
     options.config.verbose = options.is_single && !options.is_quiet;
     Ok(options)
 }
@@ -144,6 +153,7 @@ fn parse_option(
                 value.split_once("..").ok_or_else(|| format!("--seeds: `{value}` is not A..B"))?;
             *seeds = Some((number(first)?, number(end)?));
         }
+        "--family" => options.family = Some(control::find_family(value)?),
         "--jobs" => options.jobs = number(value)?.clamp(1, 256),
         "--nodes" => options.nodes = Some(number(value)?.clamp(1, 10_000) as u32),
         "--dial-out" => options.config.dial_out_from = Some(number(value)?.clamp(1, 10_000) as u32),
@@ -230,6 +240,7 @@ fn main() -> ExitCode {
                 eprintln!("error: {message}");
             }
             eprintln!("{USAGE}");
+            control::print_families();
             return ExitCode::from(2);
         }
     };

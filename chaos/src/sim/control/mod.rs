@@ -49,9 +49,9 @@ use cairn_gossip::Time;
 
 pub use self::bugs::{BUGS, Bug, SeededDefect};
 pub use self::game_rollout::{
-    Case, DEFERRAL_SEEDS, HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, LATE_CRASH_SEEDS,
-    LOST_HOST_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS, PARTITION_SEEDS, SCENARIOS_COUNT, Score,
-    YOUNG_FLEET_SEEDS, match_scenario,
+    Case, DEFERRAL_SEEDS, FAMILIES, Family, HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS,
+    KNOWN_LIMIT, LATE_CRASH_SEEDS, LOST_HOST_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS,
+    PARTITION_SEEDS, SCENARIOS_COUNT, Score, YOUNG_FLEET_SEEDS, is_known_limit, match_scenario,
 };
 pub use self::large::{Stage, large, large_behind_nat};
 pub use self::overload::overload;

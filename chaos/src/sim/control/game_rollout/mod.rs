@@ -3,8 +3,10 @@
 //! No operator intervenes, and etcd and the network fail only as the scenario says, so the correct outcome is known.
 
 mod deferral;
+mod family;
 mod game;
 mod host;
+mod known_limit;
 mod matches;
 mod regression;
 mod scenario;
@@ -17,7 +19,9 @@ use cairn_control::command::plan;
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{BundleRef, Step, Time};
 
+pub use self::family::{FAMILIES, Family};
 use self::game::{FRAME, Game, RESTART};
+pub use self::known_limit::{KNOWN_LIMIT, is_known_limit};
 pub use self::matches::row::{
     HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS,
     YOUNG_FLEET_SEEDS, match_scenario,
@@ -341,10 +345,15 @@ impl GameRollout {
             observer.coverage.count("good versions");
             observer.coverage.count(format!("good versions {ending:?}"));
         }
+        let mut allowed = self.scenario.allowed_endings();
+        if self.scenario.cuts_off_match_pods() && is_known_limit(&observer.timeline) {
+            observer.coverage.count(KNOWN_LIMIT);
+            allowed = &[Ending::RolledBack];
+        }
         observer.timeline.rollout_result = Some(RolloutResult {
             at: self.cluster.world.now,
             version: self.target.clone(),
-            allowed: self.scenario.allowed_endings(),
+            allowed,
             ending,
             description: format!("{:?}: {reason}", self.scenario),
         });

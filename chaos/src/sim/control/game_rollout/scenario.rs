@@ -117,7 +117,7 @@ const DEFERRALS: [Deferral; 7] = [
 /// The seeds that cycle through the scenarios with pending, pinned and edited hosts, instead of the others.
 pub const DEFERRAL_SEEDS: Range<u64> = 1_000_000..2_000_000;
 /// The seeds of matches without an orderly exit, which the version crashes in their second half.
-pub const LATE_CRASH_SEEDS: Range<u64> = 2_000_000..2_000_012;
+pub const LATE_CRASH_SEEDS: Range<u64> = 2_000_000..3_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Scenario {
@@ -239,6 +239,12 @@ impl Scenario {
             self.regression,
             Some(Regression::CrashLoop | Regression::CrashLater | Regression::CrashLateInMatch)
         ) || self.regression.is_some_and(Regression::takes_hosts_down)
+    }
+
+    pub(super) fn cuts_off_match_pods(self) -> bool {
+        self.has_pods
+            && self.behavior == Behavior::Matches
+            && self.disturbance == Some(Disturbance::CanariesCutOff)
     }
 
     pub(super) fn allowed_endings(self) -> &'static [Ending] {
