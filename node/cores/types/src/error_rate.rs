@@ -1,4 +1,18 @@
 //! Compares a version's error rate with the previous version's, overall and for each trigger.
+//!
+//! `statistics` in `cairn-games` has the other tests of a canary. This one is here because each node's runtime applies
+//! it, and does not depend on that crate.
+//!
+//! **Model.** Evaluations fail independently. A two-proportion z-test asks whether the version's share of errors
+//! exceeds the baseline's by more than the allowed share and `Z_MIN` standard errors. A baseline without errors gets
+//! no standard errors, so the allowed share and `ERRORS_MIN` alone decide.
+//!
+//! **Error rates.** By the normal approximation, one comparison of equal rates fails with a chance of at most 3.2 in
+//! 100,000. A unit test repeats the comparison after every 20 of 2,000 evaluations, beside a baseline of 2,000 with
+//! 10% errors, and allows 1%. Of 100 versions with 10% errors none fails, and of 100 with 20% all do.
+//!
+//! **Callers.** A canary compares itself with its own baseline (`gate_metrics` in `cairn-runtime`). If it had little
+//! traffic there, the leader compares its sample with the fleet's (`rollout` in `cairn-control`).
 
 use std::collections::BTreeMap;
 
@@ -7,14 +21,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::traffic::{Counts, NAMES_MAX, OTHER, total};
 
-/// Minimum number of errors that fails a canary. Fewer may come from a manual test.
+/// Minimum number of errors that fails a canary. Fewer may come from a manual test. The value is a guess.
 const ERRORS_MIN: f64 = 5.0;
-/// A baseline reflects about this many of the latest evaluations.
+/// A baseline reflects about this many of the latest evaluations, so that it follows a change in traffic. The value
+/// is a guess.
 const BASELINE_EVALUATIONS: f64 = 100_000.0;
 /// The standard errors by which a rate must exceed a baseline that has errors of its own. It is high because the
 /// test is repeated throughout a rollout, on every canary.
 const Z_MIN: f64 = 4.0;
-/// Maximum number of triggers in an [`ErrorSample`].
+/// Maximum number of triggers in an [`ErrorSample`], which limits the size of a report. The value is a guess.
 const SAMPLED_MAX: usize = 32;
 
 #[derive(Clone, Copy, Debug, Default)]
