@@ -55,6 +55,11 @@ pub(crate) const BURST: Duration = Duration::from_secs(2);
 pub(crate) const QUIET_MIN: Duration = Duration::from_secs(60);
 pub(crate) const QUIET_MAX: Duration = Duration::from_secs(600);
 
+/// Returns the length below which a replacement has ended early. Longer runs may be ended by successive deploys.
+pub fn early_limit(bake: Duration) -> Duration {
+    bake.clamp(SHORT_MAX, SHORT_MAX * 10)
+}
+
 /// Returns the time without a crash that ends a finding, if crashes came at this mean `interval`.
 pub(crate) fn quiet_time(interval: Duration) -> Duration {
     interval.saturating_mul(3).clamp(QUIET_MIN, QUIET_MAX)

@@ -10,7 +10,7 @@ use cairn_types::text::name_list;
 
 use super::lengths::{Lengths, Recorder};
 use super::slot::{Replaced, Slot, Status};
-use crate::runs::Kind;
+use crate::facts::runs::Kind;
 use crate::timing::{
     JOBS_TTL, OBSERVATION_MAX_MS, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN,
 };
@@ -563,7 +563,7 @@ impl Monitor {
             slot.check_invariants();
         }
         for History(tallies) in [&self.history, &self.reported] {
-            assert!(tallies.len() <= crate::VERSIONS_MAX);
+            assert!(tallies.len() <= crate::facts::health::VERSIONS_MAX);
             assert!(tallies.iter().all(|(_, tally)| tally.silent_ms <= tally.game_ms));
         }
     }

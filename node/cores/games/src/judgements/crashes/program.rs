@@ -7,7 +7,7 @@ use cairn_types::duration::show;
 
 use super::comparison::{self, BASELINE_MIN, Baseline, Comparison};
 use super::streak::Streak;
-use super::{Counts, Kind, Record, Symptom};
+use crate::facts::runs::{Counts, Kind, Record, Symptom};
 use crate::timing::{PLAYED_MS_MIN, QUIET_MAX};
 
 /// In the order of [`Symptom::ALL`].

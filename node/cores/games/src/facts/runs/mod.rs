@@ -1,36 +1,29 @@
-//! Counts how runs end, by program and version, and compares a version with its baseline.
+//! Counts how a node's runs end, by program and version.
 //!
-//! A run is clean if it closed its SDK or exited with 0, and has crashed otherwise. Each node has a
-//! [`Counter`](counter::Counter) and reports its [`Runs`]. Each controller adds them up in a [`Ledger`](ledger::Ledger), from which a
-//! [`Watch`](watch::Watch) derives both the gate and the finding.
+//! **Asks:** did this run end cleanly, or crash? A run is clean if it closed its SDK or exited with 0.
+//!
+//! **Reads:** snapshots of the node's processes, and which of the ended ones [were servers](super::inference).
+//!
+//! Each node has a [`Counter`](counter::Counter) and reports its [`Runs`], which the controllers
+//! [judge](crate::judgements::crashes).
 
-pub(crate) mod alarm;
-mod comparison;
 pub(crate) mod counter;
-pub(crate) mod ledger;
-mod program;
-mod streak;
-#[cfg(test)]
-mod tests;
-pub(crate) mod watch;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Add;
-use std::time::Duration;
 
-use cairn_gossip::NodeId;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::timing::MATCH_MS_MAX;
 
 /// Further programs of one version are counted together, because games are not trusted.
-const PROGRAMS_MAX: usize = 16;
-const OTHER_PROGRAMS: &str = "other programs";
+pub(crate) const PROGRAMS_MAX: usize = 16;
+pub(crate) const OTHER_PROGRAMS: &str = "other programs";
 /// So many clean endings show that a program plays matches.
-const MATCHES_MIN: u64 = 3;
+pub(crate) const MATCHES_MIN: u64 = 3;
 /// The versions that were least recently served are forgotten.
-const VERSIONS_MAX: usize = 4;
+pub(crate) const VERSIONS_MAX: usize = 4;
 
 /// The kind that a program declares in its name, which every SDK since 0.7 takes from `CAIRN_PROGRAM`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -75,7 +68,7 @@ pub struct CleanExits {
 
 /// A kind of ending whose share is compared with the baseline's. A variant's position is its stored code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Symptom {
+pub(crate) enum Symptom {
     Crash,
     /// An earlier deploy inflates the baseline's crashes, but not these.
     ErrorStatus,
@@ -84,10 +77,10 @@ enum Symptom {
 }
 
 impl Symptom {
-    const ALL: [Symptom; 3] = [Symptom::Crash, Symptom::ErrorStatus, Symptom::Unclosed];
+    pub(crate) const ALL: [Symptom; 3] = [Symptom::Crash, Symptom::ErrorStatus, Symptom::Unclosed];
 
     /// Returns the endings with this symptom as crashes, beside those that speak against it as clean runs.
-    fn select(self, counts: Counts) -> Counts {
+    pub(crate) fn select(self, counts: Counts) -> Counts {
         let CleanExits { orderly, unclosed } = counts.exits;
         match self {
             Symptom::Crash => counts,
@@ -100,24 +93,13 @@ impl Symptom {
         }
     }
 
-    fn verb(self) -> &'static str {
+    pub(crate) fn verb(self) -> &'static str {
         match self {
             Symptom::Crash => "crashed",
             Symptom::ErrorStatus => "crashed with an error status",
             Symptom::Unclosed => "exited with 0 instead of an orderly exit",
         }
     }
-}
-
-/// The versions to compare.
-pub struct Subject<'a> {
-    pub version: Digest,
-    /// The rollout's baseline, or else the [last good version](ledger::Ledger::last_good).
-    pub baseline: Option<Digest>,
-    /// The index and the bake time of a rollout's step.
-    pub step: Option<(u8, Duration)>,
-    /// The canaries that have failed already, and so count only against `--max-failing`.
-    pub failed: &'a BTreeSet<NodeId>,
 }
 
 impl Counts {
@@ -136,27 +118,27 @@ impl Counts {
         unexplained >= 3 && unexplained > self.ended() / 2
     }
 
-    fn share(self) -> f64 {
+    pub(crate) fn share(self) -> f64 {
         self.crashed as f64 / self.ended().max(1) as f64
     }
 
-    fn mean_ms(self) -> Option<u64> {
+    pub(crate) fn mean_ms(self) -> Option<u64> {
         self.played_ms.checked_div(self.played)
     }
 
-    fn is_long_lived(self) -> bool {
+    pub(crate) fn is_long_lived(self) -> bool {
         self.mean_ms().is_some_and(|ms| ms >= MATCH_MS_MAX)
     }
 
-    fn shows_matches(self) -> bool {
+    pub(crate) fn shows_matches(self) -> bool {
         self.played >= MATCHES_MIN && !self.is_long_lived()
     }
 
-    fn without(self, earlier: Counts) -> Counts {
+    pub(crate) fn without(self, earlier: Counts) -> Counts {
         self.combine(earlier, u64::saturating_sub)
     }
 
-    fn combine(self, other: Counts, with: fn(u64, u64) -> u64) -> Counts {
+    pub(crate) fn combine(self, other: Counts, with: fn(u64, u64) -> u64) -> Counts {
         Counts {
             clean: with(self.clean, other.clean),
             crashed: with(self.crashed, other.crashed),
@@ -200,7 +182,7 @@ pub struct Record {
 
 impl Record {
     /// Adds another node's record.
-    fn merge(&mut self, other: Record) {
+    pub(crate) fn merge(&mut self, other: Record) {
         self.counts = self.counts + other.counts;
         self.servers = self.servers.saturating_add(other.servers);
         self.proven = self.proven.saturating_add(other.proven);
@@ -212,7 +194,7 @@ impl Record {
     }
 
     /// Returns what remains once its node has left.
-    fn departed(self) -> Record {
+    pub(crate) fn departed(self) -> Record {
         Record { servers: 0, proven: 0, ..self }
     }
 }
@@ -239,7 +221,7 @@ impl Runs {
     }
 
     /// Returns a program's record, and makes its version the most recent.
-    fn entry(&mut self, version: Digest, program: &str) -> &mut Record {
+    pub(crate) fn entry(&mut self, version: Digest, program: &str) -> &mut Record {
         let known = self.0.iter().position(|(digest, _)| *digest == version);
         let entry = known.map_or((version, BTreeMap::new()), |index| self.0.remove(index));
         self.0.truncate(VERSIONS_MAX - 1);
@@ -249,7 +231,7 @@ impl Runs {
     }
 
     #[cfg(debug_assertions)]
-    fn check_invariants(&self) {
+    pub(crate) fn check_invariants(&self) {
         assert!(self.0.len() <= VERSIONS_MAX);
         for (index, (version, programs)) in self.0.iter().enumerate() {
             assert!(self.0[..index].iter().all(|(other, _)| other != version));

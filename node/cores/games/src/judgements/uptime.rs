@@ -2,48 +2,18 @@
 //!
 //! A step's clock adds up the time of successive canaries. That is right for matches, which end by themselves. A
 //! long-lived server that is scaled in, however, takes with it a crash that would have come a little later.
+//!
+//! **Asks:** has one long-lived server stayed up on the version for a whole bake time?
+//!
+//! **Reads:** the [`Uptimes`] of the canaries and of the baseline. A program is long-lived while most of its servers on
+//! the baseline have been up for the bake time.
+//!
+//! **Holds** a step while a canary runs such a program, until the answer has been yes once in the rollout. It fails
+//! nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use crate::runs::Kind;
-
-/// Maximum number of programs in a report.
-const PROGRAMS_MAX: usize = 16;
-
-/// The servers of one program that are up.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Count {
-    up: u32,
-    /// Those that have been up on the node's version for the bake time.
-    baked: u32,
-}
-
-/// A node's servers by program, without declared matches.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Uptimes(BTreeMap<String, Count>);
-
-impl Uptimes {
-    /// Counts servers, each with its program and its time on the node's version.
-    pub fn of(servers: &[(String, Duration)], bake: Duration) -> Uptimes {
-        let mut programs = BTreeMap::<String, Count>::new();
-        for (name, uptime) in servers.iter().filter(|(name, _)| Kind::of(name) != Kind::Match) {
-            if programs.len() < PROGRAMS_MAX || programs.contains_key(name) {
-                let count = programs.entry(name.clone()).or_default();
-                count.up += 1;
-                count.baked += u32::from(*uptime >= bake);
-            }
-        }
-        Uptimes(programs)
-    }
-
-    /// Returns the programs of which a server has been up for the bake time.
-    pub fn baked(&self) -> impl Iterator<Item = &String> {
-        self.0.iter().filter(|(_, count)| count.baked > 0).map(|(name, _)| name)
-    }
-}
+use crate::Uptimes;
 
 /// The state of the gate in one rollout. A server that has baked in one step also counts for the later ones.
 #[derive(Debug, Default)]
@@ -85,6 +55,8 @@ impl UptimeGate {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     /// Parses `PROGRAM=SECONDS ...`. The bake time is 30 s.

@@ -1,6 +1,10 @@
 //! Everything that is inferred from the timing of runs.
 //!
-//! [Counting](crate::runs) needs none of this to tell a crash from a clean ending. Timing still decides two things:
+//! **Asks:** is each server of this node up, hung, gone or in a crash loop?
+//!
+//! **Reads:** snapshots of the node's processes and probes, the version that it serves, and the rollout's step.
+//!
+//! [Counting](super::runs) needs none of this to tell a crash from a clean ending. Timing still decides two things:
 //! which process replaces which, for the rule that servers stay up; and what an ending means where it is not
 //! reported, as with probes, SDKs before 0.8 that do not close, and programs that normally end by a signal.
 //!
@@ -23,13 +27,9 @@
 //! | [`monitor`] | the slot of each process, or that it is a job |
 //! | [`slot`] | the status and the streak |
 //! | [`presence`] | when the servers that are gone were lost |
-//! | [`tally`] | whether a rate of endings is usual |
 //! | [`lengths`] | whether a run that ended by a signal was a full match |
-//! | [`pods`] | streaks across pods |
 
 pub(crate) mod lengths;
 pub(crate) mod monitor;
-pub(crate) mod pods;
 pub(crate) mod presence;
 mod slot;
-pub(crate) mod tally;

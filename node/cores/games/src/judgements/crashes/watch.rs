@@ -7,11 +7,12 @@ use cairn_merkle::Digest;
 use cairn_types::channels::NO_MATCH_PLAYED;
 use serde::{Deserialize, Serialize};
 
+use super::Subject;
 use super::alarm::Alarm;
 use super::comparison::{self, Comparison};
 use super::ledger::Ledger;
 use super::program::{Comparisons, Program};
-use super::{Counts, Kind, PROGRAMS_MAX, Runs, Subject};
+use crate::facts::runs::{Counts, Kind, PROGRAMS_MAX, Runs};
 
 /// The programs in a summary. Those with the most crashes come first.
 const SHOWN_MAX: usize = 3;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-use super::{Counts, Kind, MATCHES_MIN};
+use crate::facts::runs::{Counts, Kind, MATCHES_MIN};
 use crate::timing::{BURST, quiet_time};
 
 /// So many crashes in a row are a finding.

@@ -10,11 +10,12 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+use super::Subject;
 use super::comparison::normal_share;
 use super::ledger::Ledger;
 use super::program::Program;
 use super::streak::Streak;
-use super::{Counts, Subject, Symptom};
+use crate::facts::runs::{Counts, Symptom};
 use crate::timing::quiet_time;
 
 /// The most that a small baseline adds to the normal share.

@@ -1,28 +1,22 @@
 //! Crash loops that no node sees, because each ending takes the pod and its sidecar with it.
 //!
-//! A sidecar's last report says how long its servers ran. Controllers follow these reports from pod to pod.
+//! **Asks:** do successive generations of pods end early, without an orderly exit?
+//!
+//! **Reads:** each sidecar's [`LastRun`], and the game time of the sidecars that are live.
+//!
+//! **Raises** `crash_loop` at the third generation, if the runs end during their start or the usual runs do not explain
+//! them. The finding ends once a newer pod stays up, or the endings stop. It neither holds nor fails a step.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
-use serde::{Deserialize, Serialize};
 
 use crate::timing::{POD_GAP_MAX, POD_QUIET_MIN, POD_REPORT_SKEW, START_MS};
-use crate::{SHORT_MAX, Tally};
+use crate::{LastRun, SHORT_MAX, Tally};
 
 /// The successive generations of pods that make a loop. One deploy or scale-in ends only one.
 const GENERATIONS_MIN: u32 = 3;
-
-/// The servers of one channel in a pod that is stopping.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LastRun {
-    pub channel: String,
-    /// The longest run of any server.
-    pub run_ms: u64,
-    /// The last server that ended without an orderly exit.
-    pub ended: Option<String>,
-}
 
 /// The endings of one channel's pods.
 #[derive(Debug, Default)]

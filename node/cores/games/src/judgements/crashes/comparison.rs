@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-use super::{Counts, Symptom};
+use crate::facts::runs::{Counts, Symptom};
 use crate::timing::{HARM_TTL, OUTAGE_REPORT_SKEW};
 
 /// A smaller baseline says too little.

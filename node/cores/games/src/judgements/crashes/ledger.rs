@@ -7,7 +7,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use super::comparison::{BASELINE_MIN, applies, is_worse};
-use super::{CleanExits, Counts, Record, Runs, VERSIONS_MAX};
+use crate::facts::runs::{CleanExits, Counts, Record, Runs, VERSIONS_MAX};
 
 /// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed.
 const FORMER_MAX: usize = 256;

@@ -1,8 +1,14 @@
-//! Compares the failed requests of the canaries with those of the baseline's hosts.
+//! The gate `gate.requests`.
 //!
-//! A *rise* begins when the canaries fail clearly more often than is normal, and ends when later requests show that it
-//! is over. Time alone ends none: without traffic, nothing is known. It is harmful once it has lasted half a bake time
-//! in which the baseline's hosts did not have it.
+//! **Asks:** do the canaries fail a larger share of their requests than the baseline's hosts?
+//!
+//! **Reads:** every agent's [`RequestCounts`], the allowed share (`--max-refused`) and the bake time.
+//!
+//! **Holds** a step during a *rise*. That begins when the canaries fail clearly more often than is normal, and ends when
+//! later requests show that it is over. Time alone ends none: without traffic, nothing is known.
+//!
+//! **Fails** the worst canaries once a rise has lasted half a bake time, in which the baseline's hosts had traffic and
+//! did not have the rise. So a database's brief outage quarantines nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +16,8 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use cairn_types::duration::show;
 use cairn_types::requests::Requests;
-use serde::{Deserialize, Serialize};
+
+use crate::RequestCounts;
 
 /// Minimum number of failures in a rise. Fewer may come from a manual test.
 const FAILURES_MIN: u64 = 5;
@@ -18,15 +25,6 @@ const FAILURES_MIN: u64 = 5;
 const EVIDENCE: f64 = 7.0;
 /// Fewer requests on the baseline say nothing about it.
 const BASELINE_MIN: u64 = 10;
-
-/// One agent's requests, as it reports them during a rollout.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RequestCounts {
-    /// On the new version, in this attempt.
-    pub canary: Requests,
-    /// On the baseline, also before the rollout.
-    pub baseline: Requests,
-}
 
 /// The requests of one period.
 #[derive(Debug, Default)]

@@ -1,10 +1,11 @@
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_gossip::{BundleRef, NodeId, Time};
+use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
-use super::*;
+use crate::facts::runs::*;
 use crate::{Counter, Membership, Snapshot, Subject, Verdict, Watch};
 
 const OLD: Digest = Digest([1; 32]);
