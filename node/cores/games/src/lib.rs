@@ -4,14 +4,16 @@
 //! |---|---|---|---|
 //! | `facts` | every node | What happened to the games here? | processes, probes and the served version |
 //! | `judgements` | controllers | Is the version worse than its baseline? | the facts of all nodes |
+//! | `statistics` | both | Can chance explain this difference? | counts |
 //!
-//! `timing` has the time constants of both. The verdict on a step is not here: `rollout` in `cairn-control` derives it
+//! `timing` has the time constants. The verdict on a step is not here: `rollout` in `cairn-control` derives it
 //! from these facts and judgements, and from its other gates.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
 mod facts;
 mod judgements;
+mod statistics;
 mod timing;
 
 pub use self::facts::health::{GameHealth, History, LastRun, Trouble, TroubleCodes};

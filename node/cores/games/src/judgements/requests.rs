@@ -9,6 +9,8 @@
 //!
 //! **Fails** the worst canaries once a rise has lasted half a bake time, in which the baseline's hosts had traffic and
 //! did not have the rise. So a database's brief outage quarantines nothing.
+//!
+//! The test is [`request_share`](crate::statistics::request_share).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,13 +20,7 @@ use cairn_types::duration::show;
 use cairn_types::requests::Requests;
 
 use crate::RequestCounts;
-
-/// Minimum number of failures in a rise. Fewer may come from a manual test.
-const FAILURES_MIN: u64 = 5;
-/// The log-likelihood ratio that begins or ends a rise: odds of about 1,000 to 1.
-const EVIDENCE: f64 = 7.0;
-/// Fewer requests on the baseline say nothing about it.
-const BASELINE_MIN: u64 = 10;
+use crate::statistics::request_share::{exceeds, has_recovered, upper_share};
 
 /// The requests of one period.
 #[derive(Debug, Default)]
@@ -109,9 +105,8 @@ impl RequestGate {
         let (canary, limit) =
             (self.recent.canary(), self.rise.as_ref().map_or(limit, |rise| rise.limit));
         if !exceeds(canary, limit) {
-            let is_over = |rise: &mut Rise| {
-                !rise.is_harmful && log_odds(canary, limit, limit.midpoint(rise.share)) <= -EVIDENCE
-            };
+            let is_over =
+                |rise: &mut Rise| !rise.is_harmful && has_recovered(canary, limit, rise.share);
             self.rise.take_if(is_over);
             // Healthy traffic must not dilute later failures.
             if self.rise.is_none() && canary.failed_share() <= limit {
@@ -183,26 +178,6 @@ impl RequestGate {
 
 fn describe(requests: Requests) -> String {
     format!("{} of {}", requests.failed, requests.ended())
-}
-
-/// Returns an upper confidence bound of the true share, unless there are too few requests.
-fn upper_share(requests: Requests) -> Option<f64> {
-    let failed = requests.failed as f64;
-    (requests.ended() >= BASELINE_MIN)
-        .then(|| (failed + 3.0 + 2.0 * failed.sqrt()) / requests.ended() as f64)
-}
-
-/// Returns whether the share of failures is clearly above `limit`.
-fn exceeds(requests: Requests, limit: f64) -> bool {
-    let share = requests.failed_share();
-    requests.failed >= FAILURES_MIN && share > limit && log_odds(requests, limit, share) >= EVIDENCE
-}
-
-/// Returns the log-likelihood ratio of the share `high` against the share `low`.
-fn log_odds(requests: Requests, low: f64, high: f64) -> f64 {
-    let [low, high] = [low, high].map(|share| share.clamp(1e-6, 1.0 - 1e-6));
-    requests.failed as f64 * (high / low).ln()
-        + requests.finished as f64 * ((1.0 - high) / (1.0 - low)).ln()
 }
 
 #[cfg(test)]

@@ -20,7 +20,8 @@
 //! | `Free` | has ended cleanly, or released its SDK | only for the rest of such a bake time | |
 //!
 //! Replacements that end early, one after another, are a *streak*. A clean ending or a run that stays up ends it.
-//! If the usual runs do not explain it, it is a `crash_loop`, and fails a canary.
+//! If the usual runs do not explain it, it is a `crash_loop`, and fails a canary. The test for that is
+//! [`incident_rate`](crate::statistics::incident_rate).
 //!
 //! | module | infers |
 //! |---|---|

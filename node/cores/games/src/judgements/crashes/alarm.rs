@@ -11,11 +11,11 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use super::Subject;
-use super::comparison::normal_share;
 use super::ledger::Ledger;
 use super::program::Program;
 use super::streak::Streak;
 use crate::facts::runs::{Counts, Symptom};
+use crate::statistics::crash_share::normal_share;
 use crate::timing::quiet_time;
 
 /// The most that a small baseline adds to the normal share.

@@ -6,8 +6,8 @@ use cairn_gossip::{BundleRef, NodeId};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use super::comparison::{BASELINE_MIN, applies, is_worse};
 use crate::facts::runs::{CleanExits, Counts, Record, Runs, VERSIONS_MAX};
+use crate::statistics::crash_share::{BASELINE_MIN, applies, is_worse};
 
 /// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed.
 const FORMER_MAX: usize = 256;

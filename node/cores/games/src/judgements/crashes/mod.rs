@@ -18,6 +18,8 @@
 //! If the step is rolled back for another reason, a clear [excess](watch::Verdict::excess) of crashes quarantines the
 //! version.
 //!
+//! The tests are [`crash_share`](crate::statistics::crash_share) and [`crash_streak`](crate::statistics::crash_streak).
+//!
 //! | module | has |
 //! |---|---|
 //! | [`ledger`] | the sums over all nodes, and the choice of the last good version |
@@ -27,7 +29,6 @@
 //! | [`alarm`] | the finding, once it is raised |
 
 pub(crate) mod alarm;
-mod comparison;
 pub(crate) mod ledger;
 mod program;
 mod streak;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use cairn_gossip::Time;
 use cairn_types::duration::show;
 
-use super::comparison::{self, BASELINE_MIN, Baseline, Comparison};
 use super::streak::Streak;
 use crate::facts::runs::{Counts, Kind, Record, Symptom};
+use crate::statistics::crash_share::{self, BASELINE_MIN, Baseline, Comparison};
 use crate::timing::{PLAYED_MS_MIN, QUIET_MAX};
 
 /// In the order of [`Symptom::ALL`].
@@ -64,7 +64,7 @@ impl Program {
         // Long-lived servers that only deploys have ended give no further runs to wait for.
         let has_runs =
             self.baseline.clean >= BASELINE_MIN || self.record.counts.ended() > self.servers;
-        comparison::applies(self.baseline_of(symptom).usual())
+        crash_share::applies(self.baseline_of(symptom).usual())
             && (has_runs || symptom != Symptom::ErrorStatus)
     }
 

@@ -1,17 +1,16 @@
 //! A program's crashes on all nodes, without a clean ending between them. They count where the baseline is too
-//! small for a [comparison](super::comparison), as when most servers idle until they are allocated.
+//! small for a [comparison](crate::statistics::crash_share), as when most servers idle until they are allocated.
 
 use std::time::Duration;
 
 use cairn_gossip::Time;
 
 use crate::facts::runs::{Counts, Kind, MATCHES_MIN};
+use crate::statistics::crash_streak;
 use crate::timing::{BURST, quiet_time};
 
 /// So many crashes in a row are a finding.
 const CRASHES_MIN: u64 = 5;
-/// A streak that is likelier than this on the baseline is no finding.
-const CHANCE_MAX: f64 = 1e-5;
 
 #[derive(Debug)]
 pub(super) struct Streak {
@@ -106,7 +105,7 @@ impl Streak {
         self.crashed >= CRASHES_MIN
             && self
                 .usual_share(baseline, servers)
-                .is_some_and(|share| share.powf(self.crashed as f64) < CHANCE_MAX)
+                .is_some_and(|share| crash_streak::is_improbable(self.crashed, share))
             && now.since(self.last_at) < quiet_time(self.interval())
             && (outlasts_deploy || is_in_rollout && u64::from(self.bursts) >= CRASHES_MIN)
     }

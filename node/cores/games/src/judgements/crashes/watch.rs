@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use super::Subject;
 use super::alarm::Alarm;
-use super::comparison::{self, Comparison};
 use super::ledger::Ledger;
 use super::program::{Comparisons, Program};
 use crate::facts::runs::{Counts, Kind, PROGRAMS_MAX, Runs};
+use crate::statistics::crash_share::{self, Comparison};
 
 /// The programs in a summary. Those with the most crashes come first.
 const SHOWN_MAX: usize = 3;
@@ -203,14 +203,14 @@ impl Watch {
 fn classify(program: &Program, name: &str, verdict: &mut Verdict) {
     let plays =
         program.baseline.played > program.baseline.clean / 2 && !program.baseline.is_long_lived();
-    let is_compared = plays && comparison::applies(program.baseline);
+    let is_compared = plays && crash_share::applies(program.baseline);
     let streak = program.streak.as_ref();
     for (programs, belongs) in [
         (&mut verdict.compared, is_compared),
         (
             &mut verdict.normal,
             is_compared
-                && program.record.counts.share() <= comparison::normal_share(program.baseline),
+                && program.record.counts.share() <= crash_share::normal_share(program.baseline),
         ),
         (&mut verdict.finishing, is_compared && streak.is_none_or(|streak| streak.crashed < 3)),
         (

@@ -1,8 +1,11 @@
 //! Decides whether a version crashes a larger share of one program's runs than its baseline does.
 //!
-//! A deploy ends each run once, while a harmful version keeps crashing new ones. So there are two samples. A share
-//! above the normal one raises a *suspicion*. The endings after that feed Wald's sequential probability ratio
-//! test, which compares the normal share with one that is 20 points higher.
+//! # Model
+//!
+//! Each run crashes independently, with a chance that depends on its version. A deploy ends each run once, while a
+//! harmful version keeps crashing new ones. So there are two samples. A share above the [normal one](normal_share)
+//! raises a *suspicion*. The endings after that feed Wald's sequential probability ratio test, which compares the
+//! normal share with one that is 20 points higher.
 //!
 //! Three things would mislead that test:
 //!
@@ -10,16 +13,44 @@
 //!   evidence of harm. It restarts the evidence of health instead, and raises the amount that is needed.
 //! - Crashed runs end sooner than clean ones. So against the version, each running server counts as a clean run.
 //! - An outage crashes runs on every version. If the baseline's share rises too, the suspicion begins again.
+//!
+//! # Error rates
+//!
+//! A unit test draws 40 runs on the baseline and ten on four canary servers, and then further runs until the comparison
+//! decides. It has no deploy, outage or deadline, and asserts these results of 10,000 trials:
+//!
+//! | crashes on the baseline | on the version | found harmful |
+//! |---|---|--:|
+//! | 2% | 2% | 0 |
+//! | 10% | 10% | 28 |
+//! | 0 | 30% | 9,391 |
+//! | 2% | 30% | 8,726 |
+//! | 10% | 30% | 2,909 |
+//! | 0 | 100% | 10,000 |
+//!
+//! The rates of the two tests that look only once, [`is_worse`] and [`Baseline::is_exceeded_by`], are not measured.
+//!
+//! # Callers
+//!
+//! All are in [`crashes`](crate::judgements::crashes).
+//!
+//! | item | caller | decides |
+//! |---|---|---|
+//! | [`Comparison`] | `Program`, once for each symptom | whether a step waits or fails, and the finding |
+//! | [`Baseline::is_exceeded_by`] | `Program::excess` | whether a rollback quarantines |
+//! | [`is_worse`] | `Ledger::last_good` | the baseline outside rollouts |
+//! | [`normal_share`] | `Alarm`, `Watch` | when the finding ends, and which programs' crashes are normal |
 
 use std::time::Duration;
 
 use cairn_gossip::Time;
 
+use super::log_likelihood_ratio;
 use crate::facts::runs::{Counts, Symptom};
 use crate::timing::{HARM_TTL, OUTAGE_REPORT_SKEW};
 
 /// A smaller baseline says too little.
-pub(super) const BASELINE_MIN: u64 = 10;
+pub(crate) const BASELINE_MIN: u64 = 10;
 const NORMAL_SHARE_MIN: f64 = 0.02;
 /// Beyond this, the program does not normally end cleanly.
 const NORMAL_SHARE_MAX: f64 = 0.5;
@@ -38,14 +69,14 @@ const FIRST_SAMPLE_MAX: u64 = 200;
 
 /// The endings on the baseline, as one symptom [selects](Symptom::select) them.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Baseline {
+pub(crate) struct Baseline {
     whole: Counts,
     /// The part of it since the version began to run.
     concurrent: Counts,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Comparison {
+pub(crate) struct Comparison {
     /// The endings since the last suspicion ended.
     first: Counts,
     /// The baseline at the last observation.
@@ -74,12 +105,12 @@ struct Suspicion {
 }
 
 impl Baseline {
-    pub(super) fn new(symptom: Symptom, whole: Counts, before: Counts) -> Baseline {
+    pub(crate) fn new(symptom: Symptom, whole: Counts, before: Counts) -> Baseline {
         Baseline { whole: symptom.select(whole), concurrent: symptom.select(whole.without(before)) }
     }
 
     /// Returns the endings that show what is normal. An earlier deploy inflates only the whole record.
-    pub(super) fn usual(self) -> Counts {
+    pub(crate) fn usual(self) -> Counts {
         let Baseline { whole, concurrent } = self;
         let is_lower = applies(concurrent) && normal_share(concurrent) < normal_share(whole);
         if is_lower { concurrent } else { whole }
@@ -87,7 +118,7 @@ impl Baseline {
 
     /// Returns whether the crashes in `sample`, less one for each server, are clearly more than the baseline's, also
     /// over the same period.
-    pub(super) fn is_exceeded_by(self, sample: Counts, servers: u64) -> bool {
+    pub(crate) fn is_exceeded_by(self, sample: Counts, servers: u64) -> bool {
         let excess = Counts { crashed: sample.crashed.saturating_sub(servers), ..sample };
         let normal = normal_share(self.usual());
         excess.crashed >= 2
@@ -99,12 +130,12 @@ impl Baseline {
 }
 
 /// Returns the share of crashes up to which a version is like its baseline.
-pub(super) fn normal_share(baseline: Counts) -> f64 {
+pub(crate) fn normal_share(baseline: Counts) -> f64 {
     (2.0 * (baseline.crashed as f64 + 0.5) / (baseline.ended() as f64 + 1.0)).max(NORMAL_SHARE_MIN)
 }
 
 /// Returns whether a baseline shows that the program's runs normally end, and cleanly.
-pub(super) fn applies(baseline: Counts) -> bool {
+pub(crate) fn applies(baseline: Counts) -> bool {
     baseline.ended() >= BASELINE_MIN
         && normal_share(baseline) <= NORMAL_SHARE_MAX
         && !baseline.is_long_lived()
@@ -117,7 +148,7 @@ fn supports_finding(baseline: Counts) -> bool {
 }
 
 /// Returns whether a finished `sample` has crashed clearly more than `other`, whose runs normally end cleanly.
-pub(super) fn is_worse(sample: Counts, other: Counts) -> bool {
+pub(crate) fn is_worse(sample: Counts, other: Counts) -> bool {
     Symptom::ALL.into_iter().any(|symptom| {
         let other = symptom.select(other);
         supports_finding(other) && evidence(symptom.select(sample), other) >= WORSE_ODDS.ln()
@@ -132,8 +163,7 @@ fn evidence(sample: Counts, baseline: Counts) -> f64 {
 
 /// Returns the logarithm of the odds that the share of crashes is `harmful` rather than `normal`.
 fn log_odds(sample: Counts, harmful: f64, normal: f64) -> f64 {
-    let term = |count: u64, ratio: f64| if count == 0 { 0.0 } else { count as f64 * ratio.ln() };
-    term(sample.crashed, harmful / normal) + term(sample.clean, (1.0 - harmful) / (1.0 - normal))
+    log_likelihood_ratio(sample.crashed, sample.clean, harmful, normal)
 }
 
 /// Returns the evidence for these odds in the `nth` test. The errors of all tests add up to under twice the first's.
@@ -143,12 +173,12 @@ fn required(odds: f64, nth: u32) -> f64 {
 
 impl Comparison {
     /// Adds endings whose times are unknown. They can raise a suspicion, but not decide one.
-    pub(super) fn add_past(&mut self, past: Counts) {
+    pub(crate) fn add_past(&mut self, past: Counts) {
         self.first = self.first + past;
     }
 
     /// Adds the `new` endings on the version, which has so many `servers`.
-    pub(super) fn observe(&mut self, new: Counts, baseline: Baseline, servers: u64, now: Time) {
+    pub(crate) fn observe(&mut self, new: Counts, baseline: Baseline, servers: u64, now: Time) {
         let usual = baseline.usual();
         let earlier = self.baseline.replace(baseline.whole).unwrap_or(baseline.whole);
         self.first = self.first + new;
@@ -185,23 +215,23 @@ impl Comparison {
     }
 
     /// Ends any suspicion, and begins a new first sample.
-    pub(super) fn dismiss(&mut self) {
+    pub(crate) fn dismiss(&mut self) {
         if self.suspicion.take().is_some() {
             self.first = Counts::default();
         }
     }
 
-    pub(super) fn is_suspect(&self) -> bool {
+    pub(crate) fn is_suspect(&self) -> bool {
         self.suspicion.is_some()
     }
 
-    pub(super) fn is_harmful(&self) -> bool {
+    pub(crate) fn is_harmful(&self) -> bool {
         self.suspicion.as_ref().is_some_and(|suspicion| suspicion.harm.is_some())
     }
 
     /// Returns whether nothing has crashed after one deploy's worth of runs, and a few have since ended cleanly or
     /// are `proven`. Idle replacements prove nothing.
-    pub(super) fn passes_at_deadline(
+    pub(crate) fn passes_at_deadline(
         &self,
         proven: u64,
         servers: u64,
@@ -258,5 +288,43 @@ impl Suspicion {
             crashed: crashed - self.excused,
             ..self.second
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Draws `count` endings, of which each crashes with this chance, from a linear congruential generator.
+    fn draw(state: &mut u64, count: u64, percent: u64) -> Counts {
+        let mut crashed = 0;
+        for _ in 0..count {
+            *state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            crashed += u64::from((*state >> 33) % 100 < percent);
+        }
+        Counts { crashed, clean: count - crashed, ..Counts::default() }
+    }
+
+    fn is_found_harmful(state: &mut u64, baseline_percent: u64, percent: u64) -> bool {
+        const SERVERS: u64 = 4;
+        let before = draw(state, 40, baseline_percent);
+        let baseline = Baseline::new(Symptom::Crash, before, before);
+        let (mut comparison, mut now) = (Comparison::default(), Time::ZERO);
+        comparison.observe(draw(state, 10, percent), baseline, SERVERS, now);
+        while comparison.is_suspect() && !comparison.is_harmful() {
+            now = now.plus(Duration::from_secs(10));
+            comparison.observe(draw(state, 1, percent), baseline, SERVERS, now);
+        }
+        comparison.is_harmful()
+    }
+
+    #[test]
+    fn the_error_rates_are_as_documented() {
+        let found =
+            [(2, 2), (10, 10), (0, 30), (2, 30), (10, 30), (0, 100)].map(|(baseline, version)| {
+                let mut state = 1;
+                (0..10_000).filter(|_| is_found_harmful(&mut state, baseline, version)).count()
+            });
+        assert_eq!(found, [0, 28, 9_391, 8_726, 2_909, 10_000]);
     }
 }
