@@ -17,6 +17,12 @@ const BLIPS_MAX: u64 = 2;
 const FAILED_STARTS_MAX: u64 = 6;
 /// The replacements after which an opposite habit has taken over.
 const PROMPTNESS_MAX: i8 = 8;
+/// A slot's record may be one long match, so it counts as that of so many servers.
+const RECORD_SERVERS: u64 = 2;
+/// A run that lasts so many times as long as those of a crash loop ends the loop.
+const RECOVERY_FACTOR: u64 = 8;
+/// A run that crashes after so many times the length of an earlier version's failed starts is not one of them.
+const PAST_START_FACTOR: u64 = 2;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Status {
@@ -27,6 +33,35 @@ pub(crate) enum Status {
     Missing,
     #[default]
     Free,
+}
+
+impl Status {
+    fn of(server: &Server) -> Status {
+        match server.state {
+            ServerState::Starting => Status::Starting,
+            ServerState::Up if server.quiet_for < SILENCE_TIMEOUT => Status::Up,
+            ServerState::Up | ServerState::Stalled => Status::Hung,
+            ServerState::Closed | ServerState::Released => Status::Free,
+            ServerState::Ended => Status::Missing,
+        }
+    }
+}
+
+/// What has happened in a slot since the previous snapshot. A run may begin and end between two of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Change {
+    /// The same run has the same status.
+    Unchanged,
+    /// A run has begun, has passed its probe or awaits it, or makes progress again.
+    Running,
+    /// A run has stopped making progress.
+    Hung,
+    /// A run has ended, but not cleanly. That may also be a deploy, or a match that ends by a signal.
+    Crashed,
+    /// A process lives on without its SDK, as while it cleans up.
+    Released,
+    /// A run has ended cleanly.
+    Closed,
 }
 
 /// The expectation of a slot in the current step.
@@ -246,81 +281,172 @@ impl Slot {
     /// Applies the state of the slot's current or next run, and returns its incidents. `bake` is zero outside
     /// rollouts.
     pub(crate) fn update(&mut self, server: &Server, bake: Duration, now: Time) -> Tally {
-        let status = match server.state {
-            ServerState::Starting => Status::Starting,
-            ServerState::Up if server.quiet_for < SILENCE_TIMEOUT => Status::Up,
-            ServerState::Up | ServerState::Stalled => Status::Hung,
-            ServerState::Closed | ServerState::Released => Status::Free,
-            ServerState::Ended => Status::Missing,
-        };
-        let is_change = status != self.status
-            || server.id != self.server.id
-            || (self.server.state == ServerState::Released && server.state == ServerState::Closed);
-        let enters = |other| is_change && status == other;
-        let is_baked = now.since(self.baking_since) >= bake + server.quiet_for;
-        let is_incident = enters(Status::Missing) || enters(Status::Hung);
-        if is_incident || matches!(self.status, Status::Hung | Status::Missing) {
-            self.is_baking_again |= is_incident && !is_baked;
-            self.baking_since = now;
-        } else {
-            self.is_baking_again &= !is_baked;
+        let change = self.change_to(server);
+
+        // These compare the snapshot with the previous one, so they come before it is stored.
+        self.update_baking(change, server.quiet_for, bake, now);
+        self.restarts_count = self.restarts_with(server, now);
+        if server.id != self.server.id {
+            self.note_replacement(server, bake, now);
         }
-        self.blips += u64::from(server.follows_blip && server.id != self.server.id);
+
+        if change != Change::Unchanged {
+            self.since = now;
+        }
+        self.status = Status::of(server);
+        self.server = server.clone();
+        self.longest_run = self.longest_run.max(server.worked_for());
+
+        self.update_streak(change, bake);
+        if self.status == Status::Up {
+            self.note_progress(now);
+        }
+        self.incidents(change)
+    }
+
+    fn change_to(&self, server: &Server) -> Change {
+        let status = Status::of(server);
+        // Both states are `Free`, but only the second says that the run has ended cleanly.
+        let has_exited_after_release =
+            self.server.state == ServerState::Released && server.state == ServerState::Closed;
+        if status == self.status && server.id == self.server.id && !has_exited_after_release {
+            return Change::Unchanged;
+        }
+        match status {
+            Status::Starting | Status::Up => Change::Running,
+            Status::Hung => Change::Hung,
+            Status::Missing => Change::Crashed,
+            Status::Free if server.state == ServerState::Released => Change::Released,
+            Status::Free => Change::Closed,
+        }
+    }
+
+    /// Tracks whether the server must stay up for another bake time.
+    fn update_baking(&mut self, change: Change, quiet_for: Duration, bake: Duration, now: Time) {
+        // The time since the last progress does not count: it may be the start of a hang.
+        let is_baked = now.since(self.baking_since) >= bake + quiet_for;
+        if matches!(change, Change::Crashed | Change::Hung) {
+            // An incident restarts the bake time, unless the server has just completed one. A crash after 20 s of
+            // 30 s needs another 30 s, while one after 40 s holds the step only until the server is back.
+            self.is_baking_again |= !is_baked;
+            self.baking_since = now;
+        } else if matches!(self.status, Status::Hung | Status::Missing) {
+            // It was down at the last snapshot, and the bake time counts only from its return.
+            self.baking_since = now;
+        } else if is_baked {
+            self.is_baking_again = false;
+        }
+    }
+
+    /// Records that another run, `server`, takes the slot.
+    fn note_replacement(&mut self, server: &Server, bake: Duration, now: Time) {
+        // One failed probe may be a pause, and no restart.
+        if server.follows_blip {
+            self.blips += 1;
+        }
+        // The wait for a replacement shows whether a supervisor starts them. A new slot is free too, but has not waited.
         let was_vacant =
             self.status == Status::Missing || self.status == Status::Free && self.clean_count > 0;
-        if server.id != self.server.id && was_vacant {
+        if was_vacant {
             let step = if self.vacancy(now) <= PROMPT_MAX { 1 } else { -1 };
             self.promptness = (self.promptness + step).clamp(-PROMPTNESS_MAX, PROMPTNESS_MAX);
         }
-        self.restarts_count = self.restarts_with(server, now);
-        if server.id != self.server.id {
-            self.lost_beside = None;
-            // A canary's new process is the version's own, even if it ends before it is seen running.
-            if self.rollback.take_if(|_| !bake.is_zero()).is_some() && self.role == Role::Exempt {
-                self.role = Role::Transient;
-            }
+        self.lost_beside = None;
+        // A canary's new process is the version's own, even if it ends before it is seen running.
+        if !bake.is_zero() && self.rollback.is_some() {
+            self.rollback = None;
+            self.end_exemption();
         }
-        self.since = if is_change { now } else { self.since };
-        (self.status, self.server) = (status, server.clone());
-        let run = self.run();
-        self.longest_run = self.longest_run.max(server.worked_for());
-        let is_short = server.age < early_limit(bake);
-        let has_stayed_up = server.is_running() && (!is_short || self.has_outlived_loop(8));
-        // Matches never stay up for long, so one of the usual length ends a streak. On a canary, the leader
-        // knows better what is usual.
-        let is_usual = run.game_ms >= self.baseline().early_ms(2)
-            && (bake.is_zero() || self.crash_loop().is_some());
-        // An earlier version's loop of failed starts is over once a run gets well past them.
-        let is_unlike = self.is_inherited
-            && bake.is_zero()
-            && self.fails_to_start()
-            && self.has_outlived_loop(2);
-        match &mut self.streak {
+    }
+
+    /// Begins, extends or ends the streak, and moves a run that has ended into it or into the record.
+    fn update_streak(&mut self, change: Change, bake: Duration) {
+        match change {
+            // A replacement has ended early, such as 3 s after the restart of a server that had run for a day.
+            Change::Crashed if self.streak.is_some() && self.has_ended_early(bake) => {
+                let ending = Tally { exits: 1, ..self.run() };
+                self.streak = self.streak.map(|streak| streak + ending);
+            }
+            // Any other crash may be a deploy, or the end of a match. Only its replacements will tell, so it begins an
+            // empty streak.
+            Change::Crashed => {
+                self.record_run();
+                self.streak = Some(Tally::default());
+            }
+            // A clean ending shows that the program works. A probed instance also closes when it is only busy.
+            Change::Closed => {
+                self.record_run();
+                self.clean_count += u64::from(!self.server.is_probed);
+            }
             // The exit status is still to come.
-            _ if server.state == ServerState::Released => {}
-            Some(streak) if enters(Status::Missing) && is_short && !is_usual && !is_unlike => {
-                *streak = *streak + Tally { exits: 1, ..run }
+            Change::Released => {}
+            // A replacement that stays up shows that the endings before it are over.
+            Change::Unchanged | Change::Running | Change::Hung => {
+                if self.has_stayed_up(bake) {
+                    self.end_streak();
+                }
             }
-            _ if enters(Status::Missing) || enters(Status::Free) => {
-                self.end_streak();
-                self.record = self.record + run;
-                self.finished_count += u64::from(run.game_ms >= START_MS);
-                self.clean_count += u64::from(enters(Status::Free) && !server.is_probed);
-                self.streak = enters(Status::Missing).then(Tally::default);
+        }
+    }
+
+    /// Returns whether the run that has just crashed belongs to the streak.
+    fn has_ended_early(&self, bake: Duration) -> bool {
+        // It was long enough for a later deploy to have ended it.
+        if self.server.age >= early_limit(bake) {
+            return false;
+        }
+        // Matches never stay up for long, so one of the usual length ends a streak. On a canary, the leader knows
+        // better what is usual, so there it ends only a crash loop.
+        let has_usual_length = self.run().game_ms >= self.baseline().early_ms(RECORD_SERVERS);
+        if has_usual_length && (bake.is_zero() || self.crash_loop().is_some()) {
+            return false;
+        }
+        // An earlier version's loop of failed starts is over once a run gets well past them, as when a match of 15 s
+        // follows crashes after 2 s. On a canary, the new version may only crash later.
+        let follows_failed_starts = self.is_inherited && bake.is_zero() && self.fails_to_start();
+        !(follows_failed_starts && self.has_outlived_loop(PAST_START_FACTOR))
+    }
+
+    /// Returns whether the run goes on, and has lasted too long to end early, or far longer than those of a crash loop.
+    fn has_stayed_up(&self, bake: Duration) -> bool {
+        self.server.is_running()
+            && (self.server.age >= early_limit(bake) || self.has_outlived_loop(RECOVERY_FACTOR))
+    }
+
+    /// Ends the streak, and adds the run that has just ended to the record.
+    fn record_run(&mut self) {
+        self.end_streak();
+        let run = self.run();
+        self.record = self.record + run;
+        self.finished_count += u64::from(run.game_ms >= START_MS);
+    }
+
+    /// Records that the server is up, so that its next incident counts against the live version.
+    fn note_progress(&mut self, now: Time) {
+        self.end_exemption();
+        // A server that froze just before a rollback still looks up, so only later progress shows that it has recovered.
+        self.rollback.take_if(|rollback| self.server.quiet_for < now.since(rollback.at));
+    }
+
+    fn end_exemption(&mut self) {
+        if self.role == Role::Exempt {
+            self.role = Role::Transient;
+        }
+    }
+
+    /// Returns what a change adds to the live version's tally.
+    fn incidents(&self, change: Change) -> Tally {
+        // The version that was rolled back has caused it, and it must not become normal for the baseline.
+        if self.rollback.is_some() {
+            return Tally::default();
+        }
+        match change {
+            Change::Crashed => Tally { exits: 1, ..Tally::default() },
+            Change::Hung => Tally { stalls: 1, ..Tally::default() },
+            Change::Unchanged | Change::Running | Change::Released | Change::Closed => {
+                Tally::default()
             }
-            _ if has_stayed_up => self.end_streak(),
-            _ => {}
         }
-        let incidents = Tally {
-            exits: enters(Status::Missing).into(),
-            stalls: enters(Status::Hung).into(),
-            ..Tally::default()
-        };
-        if status == Status::Up {
-            self.role = if self.role == Role::Exempt { Role::Transient } else { self.role };
-            self.rollback.take_if(|rollback| server.quiet_for < now.since(rollback.at));
-        }
-        if self.rollback.is_some() { Tally::default() } else { incidents }
     }
 
     /// Returns the slot's share of `ms`. A server that a rolled-back version has left down has none.
@@ -376,8 +502,8 @@ impl Slot {
         let fails_to_start = self.fails_to_start();
         // A probe misses most restarts that are quicker than its interval, so the record lacks them.
         let is_comparable = fails_to_start || self.blips * 2 < streak.exits;
-        // The record may be one long match, so it counts as that of two servers.
-        let is_abnormal = is_comparable && self.baseline().shows_loop(2, streak, streak, 1);
+        let is_abnormal =
+            is_comparable && self.baseline().shows_loop(RECORD_SERVERS, streak, streak, 1);
         (is_abnormal || (fails_to_start && streak.exits >= FAILED_STARTS_MAX)).then_some(streak)
     }
 
