@@ -6,7 +6,8 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
-/// The consecutive failures that are a finding, unless a threshold is set.
+/// The consecutive failures that are a finding, unless a threshold is set. Fewer would report ordinary restarts. The
+/// value is a guess.
 const REPORTED_FAILURES: u32 = 10;
 
 /// The failures that a probe tolerates.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::runs::Kind;
 
-/// Maximum number of programs in a report.
+/// Maximum number of programs in a report, which limits its size. Further ones are left out. The value is a guess.
 const PROGRAMS_MAX: usize = 16;
 
 /// The servers of one program that are up.

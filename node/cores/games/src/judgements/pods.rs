@@ -15,7 +15,8 @@ use cairn_gossip::{NodeId, Time};
 use crate::timing::{POD_GAP_MAX, POD_QUIET_MIN, POD_REPORT_SKEW, START_MS};
 use crate::{LastRun, SHORT_MAX, Tally};
 
-/// The successive generations of pods that make a loop. One deploy or scale-in ends only one.
+/// The successive generations of pods that make a loop. One deploy or scale-in ends only one. Two deploys in quick
+/// succession end two.
 const GENERATIONS_MIN: u32 = 3;
 
 /// The endings of one channel's pods.

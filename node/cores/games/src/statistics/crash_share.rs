@@ -49,22 +49,35 @@ use super::log_likelihood_ratio;
 use crate::facts::runs::{Counts, Symptom};
 use crate::timing::{HARM_TTL, OUTAGE_REPORT_SKEW};
 
-/// A smaller baseline says too little.
+/// A smaller baseline says too little. Even ten runs without a crash give a normal share of 9%. The value is a guess.
 pub(crate) const BASELINE_MIN: u64 = 10;
+/// Some matches crash on any version. Without this floor, one crash would delay a step beside a long, clean baseline.
+/// The value is a guess.
 const NORMAL_SHARE_MIN: f64 = 0.02;
-/// Beyond this, the program does not normally end cleanly.
+/// Beyond this, the program does not normally end cleanly. A baseline reaches it if about a quarter of its runs
+/// crash. The value is a guess.
 const NORMAL_SHARE_MAX: f64 = 0.5;
+/// The amount by which a harmful share exceeds the normal one. Less detects milder harm, but needs more runs. The
+/// value is a guess, with the error rates above.
 const HARM_MARGIN: f64 = 0.2;
+/// The odds that confirm harm. They are high because an error quarantines a healthy version. By Wald's bound, the
+/// first test errs at most once in so many times at the normal share.
 const HARM_ODDS: f64 = 1_000.0;
+/// The odds that end a suspicion. They are low because the step waits for them, and further crashes raise a new one.
+/// The value is a guess, with the error rates above.
 const HEALTH_ODDS: f64 = 10.0;
+/// The odds that the baseline's share has risen too. An error only restarts the suspicion, so they are below
+/// [`HARM_ODDS`]. The value is a guess.
 const OUTAGE_ODDS: f64 = 100.0;
-/// Low, because an error only selects another healthy version as the baseline.
+/// Low, because an error only selects another healthy version as the baseline. The value is a guess.
 const WORSE_ODDS: f64 = 10.0;
-/// Lower than [`HARM_ODDS`], because the sample is tested once, and its step has failed in any case.
+/// Lower than [`HARM_ODDS`], because the sample is tested once, and its step has failed in any case. The value is a
+/// guess.
 const EXCESS_ODDS: f64 = 20.0;
-/// The runs that must speak for the version if its step is to pass at the progress deadline.
+/// The runs that must speak for the version if its step is to pass at the progress deadline. The value is a guess.
 const DEADLINE_RUNS: u64 = 3;
-/// The first sample begins again at this size, so that a long, healthy past hides no new harm.
+/// The first sample begins again at this size, so that a long, healthy past hides no new harm. At the lowest normal
+/// share, it has four crashes. The value is a guess.
 const FIRST_SAMPLE_MAX: u64 = 200;
 
 /// The endings on the baseline, as one symptom [selects](Symptom::select) them.

@@ -19,7 +19,8 @@
 //!
 //! `Streak::is_finding` in [`crashes`](crate::judgements::crashes), which raises `crash_rate`. The test fails no step.
 
-/// A streak that is likelier than this on the baseline is no finding.
+/// A streak that is likelier than this on the baseline is no finding. It is low because every crash may begin a
+/// streak. The value is a guess.
 const CHANCE_MAX: f64 = 1e-5;
 
 /// Returns whether so many crashes in a row are improbable, if `usual_share` of all runs crash.

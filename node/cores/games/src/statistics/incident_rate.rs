@@ -34,11 +34,13 @@
 
 use crate::Tally;
 
-/// Up to this multiple of the baseline's figure is normal: hosts differ.
+/// Up to this multiple of the baseline's figure is normal: hosts differ. The value is a guess.
 const RATIO_NORMAL: f64 = 2.0;
-/// Bounds the probability that chance explains a crash loop, over all canaries.
+/// Bounds the probability that chance explains a crash loop, over all canaries. The value is a guess, with the error
+/// rates above.
 const SIGNIFICANCE: f64 = 1e-3;
-/// Maximum amount by which the silent share of servers may exceed the baseline's.
+/// Maximum amount by which the silent share of servers may exceed the baseline's. Without it, a baseline that pauses
+/// half of the time would excuse servers that never make progress. The value is a guess.
 const SILENCE_MARGIN: f64 = 0.25;
 
 impl Tally {

@@ -29,11 +29,14 @@ use cairn_types::requests::Requests;
 
 use super::log_likelihood_ratio;
 
-/// Minimum number of failures in a rise. Fewer may come from a manual test.
+/// Minimum number of failures in a rise. Fewer may come from a manual test. The value is a guess, and the same as for
+/// failed evaluations.
 const FAILURES_MIN: u64 = 5;
-/// The log-likelihood ratio that begins or ends a rise: odds of about 1,000 to 1.
+/// The log-likelihood ratio that begins or ends a rise: odds of about 1,000 to 1. These are the odds that confirm
+/// crashes; the error rates are above.
 const EVIDENCE: f64 = 7.0;
-/// Fewer requests on the baseline say nothing about it.
+/// Fewer requests on the baseline say nothing about it. Even ten without a failure give an upper bound of 30%. The
+/// value is a guess.
 const BASELINE_MIN: u64 = 10;
 
 /// Returns an upper confidence bound of the true share, unless there are too few requests.

@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use super::slot::Slot;
 use crate::timing::{MATCH_MS_MAX, RESTART_MAX, START_MS, STEADY_MIN};
 
-/// The number of a program's last matches that show its usual length.
+/// The number of a program's last matches that show its usual length. It is odd, so that the median is one of them,
+/// and otherwise a guess.
 const RECENT_MAX: usize = 9;
-/// Bounds the programs, because games are not trusted.
+/// Bounds the programs, because games are not trusted. Further ones get no usual length. The value is a guess.
 const PROGRAMS_MAX: usize = 64;
 
 /// A node's run lengths. If several programs end, they are those of the one that is furthest from a full match.

@@ -19,10 +19,11 @@ use crate::{
     TroubleCodes,
 };
 
-/// Bounds the slots and the programs with jobs, because games are not trusted.
+/// Bounds the slots and the programs with jobs, because games are not trusted. Further processes get no slot. The
+/// value is a guess, and twice the readers that an agent accepts for one directory.
 const ENTRIES_MAX: usize = 1_024;
 
-/// Maximum number of programs in a report. Those with a server that is gone come first.
+/// Maximum number of programs in a report. Those with a server that is gone come first. The value is a guess.
 const PROGRAMS_MAX: usize = 16;
 
 /// The step in which this node serves a rollout's version.

@@ -11,17 +11,20 @@ use crate::timing::{
 };
 use crate::{Hold, Presence, Tally, early_limit};
 
-/// The lone failed probes that a streak ignores. More of them are restarts between two probes.
+/// The lone failed probes that a streak ignores. More of them are restarts between two probes. The value is a guess.
 const BLIPS_MAX: u64 = 2;
-/// So many replacements that fail to start are a crash loop, however short the usual runs are.
+/// So many replacements that fail to start are a crash loop, however short the usual runs are. It must exceed a few
+/// quick deploys, and is otherwise a guess.
 const FAILED_STARTS_MAX: u64 = 6;
-/// The replacements after which an opposite habit has taken over.
+/// The replacements after which an opposite habit has taken over. The value is a guess.
 const PROMPTNESS_MAX: i8 = 8;
-/// A slot's record may be one long match, so it counts as that of so many servers.
+/// A slot's record may be one long match, so it counts as that of so many servers. The value is a guess.
 const RECORD_SERVERS: u64 = 2;
-/// A run that lasts so many times as long as those of a crash loop ends the loop.
+/// A run that lasts so many times as long as those of a crash loop ends the loop. Less would end it when a new
+/// version only crashes later. The value is a guess.
 const RECOVERY_FACTOR: u64 = 8;
-/// A run that crashes after so many times the length of an earlier version's failed starts is not one of them.
+/// A run that crashes after so many times the length of an earlier version's failed starts is not one of them. The
+/// value is a guess.
 const PAST_START_FACTOR: u64 = 2;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

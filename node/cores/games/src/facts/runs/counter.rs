@@ -11,6 +11,7 @@ use super::{CleanExits, Counts, Kind, Record, Runs};
 use crate::timing::{PLAYED_MS_MIN, SNAPSHOT_DELAY};
 
 /// The length of a run that goes on is rounded down to such a part of the bake time, so that it causes few reports.
+/// The value is a guess.
 const LENGTH_PARTS: u64 = 8;
 
 /// The processes of a node, and what it serves.

@@ -17,12 +17,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::timing::MATCH_MS_MAX;
 
-/// Further programs of one version are counted together, because games are not trusted.
+/// Further programs of one version are counted together, because games are not trusted. It limits the size of a
+/// report. The value is a guess.
 pub(crate) const PROGRAMS_MAX: usize = 16;
 pub(crate) const OTHER_PROGRAMS: &str = "other programs";
-/// So many clean endings show that a program plays matches.
+/// So many clean endings show that a program plays matches. One or two may be deploys.
 pub(crate) const MATCHES_MIN: u64 = 3;
-/// The versions that were least recently served are forgotten.
+/// The versions that were least recently served are forgotten. Four keep the live version, and the three before it
+/// among which the [last good one](crate::Ledger::last_good) is chosen. That depth is a guess.
 pub(crate) const VERSIONS_MAX: usize = 4;
 
 /// The kind that a program declares in its name, which every SDK since 0.7 takes from `CAIRN_PROGRAM`.

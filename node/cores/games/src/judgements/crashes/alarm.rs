@@ -18,7 +18,8 @@ use crate::facts::runs::{Counts, Symptom};
 use crate::statistics::crash_share::normal_share;
 use crate::timing::quiet_time;
 
-/// The most that a small baseline adds to the normal share.
+/// The most that a small baseline adds to the normal share. Without it, a baseline of a few runs would end the
+/// finding while many still crash. The value is a guess.
 const MARGIN_MAX: f64 = 0.1;
 
 /// A finding that has been raised. A controller stores it with its counts.

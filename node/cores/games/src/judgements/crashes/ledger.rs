@@ -9,9 +9,10 @@ use serde::{Deserialize, Serialize};
 use crate::facts::runs::{CleanExits, Counts, Record, Runs, VERSIONS_MAX};
 use crate::statistics::crash_share::{BASELINE_MIN, applies, is_worse};
 
-/// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed.
+/// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed. It
+/// limits the size of the stored counts. The value is a guess.
 const FORMER_MAX: usize = 256;
-/// A host on which so many runs have crashed, and most of them, is broken.
+/// A host on which so many runs have crashed, and most of them, is broken. The value is a guess.
 const BROKEN_CRASHES_MIN: u64 = 10;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

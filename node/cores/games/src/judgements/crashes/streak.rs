@@ -9,7 +9,8 @@ use crate::facts::runs::{Counts, Kind, MATCHES_MIN};
 use crate::statistics::crash_streak;
 use crate::timing::{BURST, quiet_time};
 
-/// So many crashes in a row are a finding.
+/// So many crashes in a row are a finding. Beside a baseline without crashes, chance explains none, so this alone
+/// sets the length. The value is a guess.
 const CRASHES_MIN: u64 = 5;
 
 #[derive(Debug)]

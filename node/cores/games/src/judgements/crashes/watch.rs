@@ -14,7 +14,8 @@ use super::program::{Comparisons, Program};
 use crate::facts::runs::{Counts, Kind, PROGRAMS_MAX, Runs};
 use crate::statistics::crash_share::{self, Comparison};
 
-/// The programs in a summary. Those with the most crashes come first.
+/// The programs in a summary. Those with the most crashes come first. The value is a guess at what fits a line of
+/// status.
 const SHOWN_MAX: usize = 3;
 
 /// The assessment of a version's runs. Controllers report it, so that every node can explain it.
