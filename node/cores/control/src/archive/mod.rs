@@ -12,7 +12,7 @@
 //! | `bundle/<digest>` | a signed head and its envelope | [`content`] |
 //! | `chunk/<digest>/<index>` | a piece of a fragment | [`content`] |
 //! | `timers/<channel>` | a signed checkpoint, which the leader overwrites | `timers::ledger` |
-//! | `rollouts/<channel>` | the signed evidence of the latest rollout, likewise | `rollout::evidence` |
+//! | `rollouts/<channel>` | the signed evidence of the latest rollout, likewise | `rollout::Evidence` |
 //! | `census` | the members that a new controller waits for, likewise | [`census`] |
 //!
 //! The other records are keyed by their digests, so concurrent writers never overwrite each other, and

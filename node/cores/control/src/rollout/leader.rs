@@ -5,8 +5,8 @@ use std::time::Duration;
 use cairn_gossip::rollout::{FULL_SHARE, RolloutAction, rank};
 use cairn_gossip::{Directive, Replica, Time};
 
-use super::evidence::Evidence;
-use super::metric_gates::Query;
+use super::facts::evidence::Evidence;
+use super::facts::measurements::Query;
 use super::tracker::Rollouts;
 use crate::timing::{FOLLOWER_DELAY_MIN, FOLLOWER_DELAY_SPREAD};
 

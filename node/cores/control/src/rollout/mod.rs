@@ -3,47 +3,44 @@
 //! A step passes on evidence: its canaries and their games were healthy for the bake time, and confirm that afterwards.
 //! Every node tracks each rollout from the reports, so a new leader continues with the bake time that it has observed.
 //!
-//! An observation first updates the facts: `roster` has one record for each node, and `state` adds the clock and the
-//! confirmations. The `gates` then judge those facts, and change nothing. `tracker` derives the progress and the
-//! leader's action from that one verdict.
+//! Each module imports only those above it:
+//!
+//! | module | role |
+//! |---|---|
+//! | `facts` | what has happened: each node's stage and failure, the servers, the clock |
+//! | `participation` | this node's own report, from which all nodes take their facts |
+//! | `replacement` | which nodes replace canaries that have left |
+//! | `verdict` | pass, hold, withdraw or quarantine, and the rule that the most severe counts |
+//! | `gates` | one file for each question about the facts. They change nothing |
+//! | `state` | one observation: it updates the facts, and then asks the gates |
+//! | `tracker` | the progress of every rollout, from its one verdict |
+//! | `leader` | the directive that carries out that verdict |
 //!
 //! The leader stores failures and totals with the coordinator. Nodes also relay the failures that they
 //! observed, for leaders of release 0.5 and for failures that occur while there is no leader.
 
-mod assessment;
-mod clock;
-mod confirmation;
-mod edits;
-mod evidence;
-mod full_match;
-mod game_gates;
+mod facts;
 mod gates;
 mod leader;
-mod loss;
-mod metric_gates;
 mod participation;
 mod replacement;
-mod restarts;
-mod roster;
-mod silence;
 mod state;
 #[cfg(test)]
 mod timelines;
 mod tracker;
 mod verdict;
-mod view;
 
 use cairn_gossip::Directive;
 use cairn_merkle::Digest;
 
-pub use self::clock::PROGRESS_DEADLINE;
-pub use self::evidence::Evidence;
+pub use self::facts::clock::PROGRESS_DEADLINE;
+pub use self::facts::evidence::Evidence;
+pub use self::facts::measurements::{MetricGate, Query, Reading};
+pub(crate) use self::facts::view::View;
 pub(crate) use self::leader::Leader;
 pub use self::leader::{Action, Agenda, Decision};
-pub use self::metric_gates::{MetricGate, Query, Reading};
 pub(crate) use self::participation::{GateContext, Gatekeeper};
 pub(crate) use self::tracker::Rollouts;
-pub(crate) use self::view::View;
 
 /// Identifies a rollout across its steps, pauses and promotions: target, baseline and salt.
 type Identity = (Digest, Digest, u64);

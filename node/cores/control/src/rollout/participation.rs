@@ -13,13 +13,13 @@ use cairn_gossip::{Directive, Rollout, Time};
 use cairn_types::requests::Requests;
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
+use super::facts::roster::ERROR_GATE;
 use super::{Identity, identity};
 use crate::fleet::Fleet;
 use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, report_interval};
 use crate::timing::PROGRESS_EXPECTED;
 
-pub(super) const ERROR_GATE: &str = "gate.refused";
 /// A canary with fewer evaluations on the baseline is compared with the other nodes instead.
 const OWN_BASELINE_MIN: u64 = 1_000;
 

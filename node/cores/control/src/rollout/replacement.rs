@@ -7,7 +7,7 @@
 use cairn_gossip::rollout::{FULL_SHARE, Share, rank};
 use cairn_gossip::{Rollout, Step};
 
-use super::assessment::{Participant, Stage, at_stage, canaries, canaries_count};
+use super::facts::participant::{Participant, Stage, at_stage, canaries, canaries_count};
 
 /// The facts that decide whether missing canaries are replaced.
 #[derive(Clone, Copy, Debug, Default)]
@@ -73,9 +73,9 @@ pub(super) fn raised_share(rollout: &Rollout) -> Option<String> {
 mod tests {
     use cairn_gossip::Selector;
 
-    use super::super::assessment::Stage::{Active, Baseline, Pending, Pinned};
-    use super::super::assessment::tests::{nodes, rollout};
     use super::*;
+    use crate::rollout::facts::participant::Stage::{Active, Baseline, Pending, Pinned};
+    use crate::rollout::facts::participant::fixture::{nodes, rollout};
 
     fn peak(canaries_peak: usize) -> Vacancies {
         Vacancies { canaries_peak, may_wait: true, ..Vacancies::default() }

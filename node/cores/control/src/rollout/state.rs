@@ -1,4 +1,4 @@
-//! The facts of one running rollout, and their update in each observation. The [gates](super::gates) judge them.
+//! One running rollout. Each observation updates its [facts](super::facts), and then asks the [`gates`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,17 +8,18 @@ use cairn_games::Hold;
 use cairn_gossip::{Directive, Rollout, Time};
 use cairn_merkle::Digest;
 
-use super::assessment::{Health, is_mostly_deferred};
-use super::clock::{Setback, StepClock, deadline};
-use super::confirmation::Challenge;
-use super::edits::EditGate;
-use super::evidence::Evidence;
-use super::gates::{Gates, Inputs};
-use super::metric_gates::GateState;
+use super::facts::challenge::Challenge;
+use super::facts::clock::{Setback, StepClock, deadline};
+use super::facts::edits::Edits;
+use super::facts::evidence::Evidence;
+use super::facts::measurements::GateState;
+use super::facts::participant::{Health, is_mostly_deferred};
+use super::facts::roster::Roster;
+use super::facts::view::View;
+use super::facts::{Inputs, StepFacts};
+use super::gates::{self, canaries, servers, uptime, withdrawal};
 use super::replacement::Vacancies;
-use super::roster::Roster;
 use super::verdict::{Verdict, Wait};
-use super::view::View;
 use crate::fleet::Member;
 use crate::timing::{DETECTION_TIME, TURNOVER_PERIOD};
 
@@ -41,7 +42,7 @@ pub(super) struct RolloutState {
     pub(super) gate_holds: Vec<String>,
     /// The [`Rollout::widened`] that replaces missing canaries now.
     pub(super) replacement: Option<u16>,
-    edits: EditGate,
+    edits: Edits,
 }
 
 impl RolloutState {
@@ -56,7 +57,7 @@ impl RolloutState {
             gates: BTreeMap::new(),
             gate_holds: Vec::new(),
             replacement: None,
-            edits: EditGate::default(),
+            edits: Edits::default(),
         }
     }
 
@@ -78,25 +79,25 @@ impl RolloutState {
         }
         self.roster.restore(directive.generation, stored, view);
         let setback = self.roster.update(directive, rollout, &self.step, view);
-        let (health, reason) = self.roster.health(rollout, directive.freeze);
+        let (health, reason) = canaries::health(&self.roster, rollout, directive.freeze);
         let inputs = Inputs { directive, rollout, view, health, reason: &reason };
         self.advance_clock(inputs, setback);
         self.count_evaluations(inputs);
         self.edits.record(&self.roster.nodes, view.now);
         // The confirmation follows the evidence, and the remaining facts depend on its challenge.
-        self.is_ready = self.judge(inputs).evidence().passes();
+        self.is_ready = gates::evidence(&self.facts(inputs)).passes();
         self.update_challenge(inputs);
         self.update_gate_holds(inputs);
         self.time_server_holds(inputs);
         self.plan_replacement(inputs);
 
-        self.verdict = self.judge(inputs).verdict();
-        let is_by_loss = self.verdict.fails() && self.judge(inputs).has_losses();
+        self.verdict = gates::verdict(&self.facts(inputs));
+        let is_by_loss = self.verdict.fails() && withdrawal::has_losses(&self.facts(inputs));
         self.roster.evidence.record_withdrawal(self.roster.first_generation, is_by_loss);
     }
 
-    fn judge<'a>(&'a self, inputs: Inputs<'a>) -> Gates<'a> {
-        Gates {
+    fn facts<'a>(&'a self, inputs: Inputs<'a>) -> StepFacts<'a> {
+        StepFacts {
             inputs,
             roster: &self.roster,
             step: &self.step,
@@ -215,15 +216,15 @@ impl RolloutState {
 
     /// Tells the clock whether servers hold the step.
     fn time_server_holds(&mut self, inputs: Inputs<'_>) {
-        let worst = self.judge(inputs).server_holds().map(|(_, (hold, _))| *hold).min();
+        let worst = servers::holds(&self.facts(inputs)).map(|(_, (hold, _))| *hold).min();
         let awaits_evidence = self.roster.games.wait(false).is_some()
             || self.edits.worst() == Integrity::Repaired
-            || self.judge(inputs).awaits_uptime();
+            || uptime::is_waiting(&self.facts(inputs));
         self.step.is_baking_again = worst.map_or(awaits_evidence, |hold| hold == Hold::Baking);
         let went_down = inputs.health != Health::Failing
             && worst.is_some_and(|hold| hold.is_down() && hold != Hold::Inherited);
         let is_broken = went_down
-            && self.judge(inputs).server_holds().any(|(canary, _)| canary.has_broken_server);
+            && servers::holds(&self.facts(inputs)).any(|(canary, _)| canary.has_broken_server);
         self.step.broken_since =
             is_broken.then(|| self.step.broken_since.unwrap_or(inputs.view.now));
         self.step.held_since = went_down.then(|| self.step.held_since.unwrap_or(inputs.view.now));

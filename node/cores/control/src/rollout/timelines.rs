@@ -6,12 +6,12 @@ use std::time::Duration;
 use cairn_games::{Hold, Presence, Servers};
 use cairn_gossip::{Directive, NodeId, Time};
 
-use super::evidence::Evidence;
-use super::roster::Roster;
+use super::facts::evidence::Evidence;
+use super::facts::roster::Roster;
+use super::facts::view::View;
 use super::state::RolloutState;
 use super::verdict::Ending::{Quarantine, Withdraw};
 use super::verdict::Outcome::{self, Fail, Pass};
-use super::view::View;
 use crate::command::ROLLOUT;
 use crate::command::fixture::History;
 use crate::fleet::Fleet;

@@ -8,15 +8,15 @@ use cairn_gossip::{Directive, NodeId, Replica, Time};
 use cairn_types::channels::{Progress, StepState};
 use cairn_types::duration::format_exact;
 
-use super::assessment::{Stage, at_stage, is_served};
-use super::clock::deadline;
-use super::evidence::Evidence;
+use super::facts::clock::deadline;
+use super::facts::evidence::Evidence;
+use super::facts::measurements::{MetricGate, Query, Reading};
+use super::facts::participant::{Stage, at_stage, is_served};
+use super::facts::roster::Roster;
+use super::facts::view::View;
 use super::identity;
-use super::metric_gates::{MetricGate, Query, Reading};
-use super::roster::Roster;
 use super::state::RolloutState;
 use super::verdict::{Outcome, Wait};
-use super::view::View;
 use crate::report::{GateHold, RelayedFailure, StepTraffic};
 use crate::timing::{
     CHECK_INTERVAL_MIN, CHECK_INTERVAL_PER_MEMBER, ROLLBACK_MARGIN, SILENCE_MARGIN,
@@ -271,7 +271,7 @@ impl Rollouts {
             let mut nodes = Vec::from_iter(roster.nodes.iter().map(|participant| participant.node));
             nodes.sort_unstable();
             assert!(nodes.is_sorted_by(|a, b| a < b), "{channel}: a node takes part twice");
-            assert!(step.canaries_peak >= super::assessment::canaries_count(&roster.nodes));
+            assert!(step.canaries_peak >= super::facts::participant::canaries_count(&roster.nodes));
             assert!(
                 self.is_leader || !roster.is_restored,
                 "{channel}: a follower may store evidence"

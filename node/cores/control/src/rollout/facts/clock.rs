@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use cairn_gossip::{Rollout, Time};
 
-use super::assessment::{Health, Participant, canaries_count, is_mostly_deferred, is_served};
+use super::participant::{Health, Participant, canaries_count, is_mostly_deferred, is_served};
 use crate::timing::OBSERVATION_MAX;
 pub use crate::timing::PROGRESS_DEADLINE;
 
 /// The cause of a restart of the bake time, with the name of the node.
 #[derive(Debug)]
-pub(super) enum Restart {
+pub(crate) enum Restart {
     /// A canary's agent has crashed.
     Agent(String),
     /// A server has ended, and its own node cannot bake the replacement again.
@@ -19,44 +19,44 @@ pub(super) enum Restart {
 
 /// The bake time that one observation takes back.
 #[derive(Debug)]
-pub(super) struct Setback {
-    pub(super) restart: Option<Restart>,
+pub(crate) struct Setback {
+    pub(crate) restart: Option<Restart>,
     /// A canary that the step needs was declared down, and so has not served for some seconds.
-    pub(super) has_new_silence: bool,
+    pub(crate) has_new_silence: bool,
 }
 
 /// The time that the current step has taken, by this node's monotonic clock.
 #[derive(Debug)]
-pub(super) struct StepClock {
-    pub(super) index: u8,
-    pub(super) started_at: Time,
+pub(crate) struct StepClock {
+    pub(crate) index: u8,
+    pub(crate) started_at: Time,
     observed_at: Time,
     /// The intended gap between observations, which extends [`OBSERVATION_MAX`]. Zero on controllers.
-    pub(super) scan_period: Duration,
+    pub(crate) scan_period: Duration,
     /// Set once all canaries have been active together, so that a slow one also gets the full bake time.
     has_started: bool,
     /// Whether a canary served at the last observation.
-    pub(super) is_baking: bool,
-    pub(super) baked: Duration,
+    pub(crate) is_baking: bool,
+    pub(crate) baked: Duration,
     /// Time in which the step neither baked nor was paused.
-    pub(super) waited: Duration,
+    pub(crate) waited: Duration,
     /// The bake time that the first restart discarded.
     discarded: Duration,
     /// Whether only servers that bake again, or the wait for more runs, hold the step.
-    pub(super) is_baking_again: bool,
+    pub(crate) is_baking_again: bool,
     /// The time since which a dead or hung server has held the step.
-    pub(super) held_since: Option<Time>,
+    pub(crate) held_since: Option<Time>,
     /// The same, without servers that have only vanished.
-    pub(super) broken_since: Option<Time>,
+    pub(crate) broken_since: Option<Time>,
     /// The time that servers have baked again. Up to one bake time of it does not count towards the deadline.
     baked_again: Duration,
-    pub(super) canaries_peak: usize,
+    pub(crate) canaries_peak: usize,
     /// The cause of the latest restart of the bake time.
-    pub(super) restart_cause: Option<String>,
+    pub(crate) restart_cause: Option<String>,
 }
 
 impl StepClock {
-    pub(super) fn new(index: u8, now: Time) -> StepClock {
+    pub(crate) fn new(index: u8, now: Time) -> StepClock {
         StepClock {
             index,
             started_at: now,
@@ -76,7 +76,7 @@ impl StepClock {
         }
     }
 
-    pub(super) fn advance(
+    pub(crate) fn advance(
         &mut self,
         rollout: &Rollout,
         is_paused: bool,
@@ -102,19 +102,19 @@ impl StepClock {
         }
     }
 
-    pub(super) fn restart_deadline(&mut self) {
+    pub(crate) fn restart_deadline(&mut self) {
         (self.waited, self.discarded, self.baked_again) = Default::default();
     }
 
     /// Counts the last part of the bake time as waiting instead.
-    pub(super) fn take_back(&mut self, time: Duration) {
+    pub(crate) fn take_back(&mut self, time: Duration) {
         let time = time.min(self.baked);
         (self.baked, self.waited) = (self.baked - time, self.waited + time);
     }
 
     /// Starts the bake time again. From the second time on, the lost time counts towards the deadline, so that
     /// recurring incidents stall the step.
-    pub(super) fn restart(&mut self, cause: Restart) {
+    pub(crate) fn restart(&mut self, cause: Restart) {
         let lost = std::mem::take(&mut self.baked);
         let cause = match cause {
             Restart::Agent(node) => format!("the agent crashed on {node}"),
@@ -130,20 +130,20 @@ impl StepClock {
         }
     }
 
-    pub(super) fn is_baked(&self, rollout: &Rollout) -> bool {
+    pub(crate) fn is_baked(&self, rollout: &Rollout) -> bool {
         self.baked >= Duration::from_millis(rollout.bake_ms.into())
     }
 
     /// Returns whether the step is more than `margin` past its deadline. That takes at most the deadline and
     /// one bake time, or two if servers restart.
-    pub(super) fn is_stalled(&self, rollout: &Rollout, margin: Duration) -> bool {
+    pub(crate) fn is_stalled(&self, rollout: &Rollout, margin: Duration) -> bool {
         let bake = Duration::from_millis(rollout.bake_ms.into());
         let lost = self.waited + self.discarded.saturating_sub(bake.saturating_sub(self.baked));
         lost > deadline(rollout) + self.baked_again.min(bake) + margin
     }
 }
 
-pub(super) fn deadline(rollout: &Rollout) -> Duration {
+pub(crate) fn deadline(rollout: &Rollout) -> Duration {
     rollout
         .limits
         .progress_deadline_ms
@@ -154,10 +154,10 @@ pub(super) fn deadline(rollout: &Rollout) -> Duration {
 mod tests {
     use cairn_gossip::Step;
 
-    use super::super::assessment::Stage::{self, Activating, Active, Baseline, Unreported};
-    use super::super::assessment::assess;
-    use super::super::assessment::tests::{nodes, rollout};
+    use super::super::participant::Stage::{self, Activating, Active, Baseline, Unreported};
+    use super::super::participant::fixture::{nodes, rollout};
     use super::*;
+    use crate::rollout::gates::canaries::assess;
 
     /// Returns the seconds baked and waited after observing these stages, one a second.
     fn simulate(rollout: &Rollout, observations: &[&[Stage]]) -> (u64, u64) {

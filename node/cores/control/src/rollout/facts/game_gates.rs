@@ -22,26 +22,26 @@ const PREDICTED_MIN: f64 = 4.0;
 const DEPARTED_MAX: usize = 1_024;
 
 /// Returns whether `part` is a small part of `all`.
-pub(super) fn is_few(part: u64, all: u64) -> bool {
+pub(crate) fn is_few(part: u64, all: u64) -> bool {
     part.saturating_mul(10) <= all
 }
 
 /// One agent's report on the rollout.
-pub(super) struct Witness<'a> {
-    pub(super) id: BootId,
-    pub(super) name: &'a str,
-    pub(super) measured: &'a Measurements,
-    pub(super) servers: Cow<'a, Servers>,
+pub(crate) struct Witness<'a> {
+    pub(crate) id: BootId,
+    pub(crate) name: &'a str,
+    pub(crate) measured: &'a Measurements,
+    pub(crate) servers: Cow<'a, Servers>,
     /// `None` before release 0.7.
-    pub(super) lengths: Option<Lengths>,
-    pub(super) is_canary: bool,
-    pub(super) is_live: bool,
-    pub(super) is_leaving: bool,
+    pub(crate) lengths: Option<Lengths>,
+    pub(crate) is_canary: bool,
+    pub(crate) is_live: bool,
+    pub(crate) is_leaving: bool,
 }
 
 /// The state of the gates in one rollout. A new leader rebuilds it from the reports.
 #[derive(Debug, Default)]
-pub(super) struct GameGates {
+pub(crate) struct GameGates {
     boots: BTreeMap<BootId, Boot>,
     /// The baseline's record on the boots that are forgotten.
     retired: Tally,
@@ -60,7 +60,7 @@ pub(super) struct GameGates {
     /// The most servers that have ended together with one sidecar.
     pod_size: u64,
     /// The last [`GameAssessment::is_routine`].
-    pub(super) is_routine: bool,
+    pub(crate) is_routine: bool,
     /// Whether an earlier step ended on that verdict. It stands, because the baseline stops growing in the last
     /// step, where one more server would otherwise hold the rollout for good.
     was_routine: bool,
@@ -68,7 +68,7 @@ pub(super) struct GameGates {
     /// Set while the canaries' endings count as matches, although none of their runs is as long as one.
     wait: Option<String>,
     /// Set before each observation.
-    pub(super) runs: cairn_games::Verdict,
+    pub(crate) runs: cairn_games::Verdict,
 }
 
 #[derive(Debug, Default)]
@@ -82,31 +82,31 @@ struct Boot {
 
 /// The result of the gates.
 #[derive(Debug, Default)]
-pub(super) struct GameAssessment {
+pub(crate) struct GameAssessment {
     /// Name and reason of each canary that fails.
-    pub(super) failures: BTreeMap<NodeId, (String, String)>,
+    pub(crate) failures: BTreeMap<NodeId, (String, String)>,
     /// The nodes that have had no server for longer than a pause between matches.
-    pub(super) drained: BTreeSet<NodeId>,
+    pub(crate) drained: BTreeSet<NodeId>,
     /// Whether the channel has servers, so that only those are evidence.
-    pub(super) is_observed: bool,
+    pub(crate) is_observed: bool,
     /// Whether the canaries' servers end and pause no more than is normal.
-    pub(super) is_normal: bool,
+    pub(crate) is_normal: bool,
     /// Whether the canaries' servers are matches, which need no replacement.
-    pub(super) is_routine: bool,
-    pub(super) is_silence_normal: bool,
+    pub(crate) is_routine: bool,
+    pub(crate) is_silence_normal: bool,
     /// The programs that are known to play matches, from their clean endings.
-    pub(super) matches: BTreeSet<String>,
+    pub(crate) matches: BTreeSet<String>,
     /// Whether a server has ended on a canary.
-    pub(super) has_exits: bool,
+    pub(crate) has_exits: bool,
     /// The programs of which a server is up on a canary.
-    pub(super) running: BTreeSet<String>,
+    pub(crate) running: BTreeSet<String>,
     /// For each program, the most servers that one node has lost on the baseline during earlier attempts at this version.
-    pub(super) baseline_losses: BTreeMap<String, u32>,
+    pub(crate) baseline_losses: BTreeMap<String, u32>,
 }
 
 impl GameAssessment {
     /// Returns the most serious reason for which a canary holds the step, and its description.
-    pub(super) fn hold(&self, servers: &Servers) -> Option<(Hold, String)> {
+    pub(crate) fn hold(&self, servers: &Servers) -> Option<(Hold, String)> {
         let all = self.abnormal_holds(servers).chain(self.holds_for_gone_servers(servers));
         let (hold, name, text) = all.min_by_key(|(hold, ..)| (!hold.is_down(), *hold))?;
         Some((hold, format!("{name} {text}")))
@@ -114,7 +114,7 @@ impl GameAssessment {
 
     /// Returns whether a canary holds the step for more than absence. Probed servers are not among its programs,
     /// and nor are those of an agent before 0.9, which would not hold the next attempt.
-    pub(super) fn has_broken_server(&self, servers: &Servers) -> bool {
+    pub(crate) fn has_broken_server(&self, servers: &Servers) -> bool {
         self.abnormal_holds(servers).any(|(hold, name, _)| match hold {
             Hold::Hung => true,
             Hold::Dead | Hold::Ended => {
@@ -167,13 +167,13 @@ impl GameAssessment {
 }
 
 impl GameGates {
-    pub(super) fn begin_step(&mut self) {
+    pub(crate) fn begin_step(&mut self) {
         (self.generations, self.replacements) = Default::default();
         self.was_routine = self.is_routine;
     }
 
     /// Returns the evidence that the step still needs after its bake time.
-    pub(super) fn wait(&self, is_at_deadline: bool) -> Option<&String> {
+    pub(crate) fn wait(&self, is_at_deadline: bool) -> Option<&String> {
         if is_at_deadline && self.runs.passes_at_deadline {
             return self.wait.as_ref();
         }
@@ -182,7 +182,7 @@ impl GameGates {
 
     /// Records the current reports, in which `is_usable` selects the nodes whose baseline counts. Returns a canary
     /// that has just left with a server that had not baked.
-    pub(super) fn record(
+    pub(crate) fn record(
         &mut self,
         witnesses: &[Witness<'_>],
         history: Tally,
@@ -213,7 +213,7 @@ impl GameGates {
     }
 
     /// Judges the reports that were recorded last.
-    pub(super) fn assess(&self, witnesses: &[Witness<'_>], now: Time) -> GameAssessment {
+    pub(crate) fn assess(&self, witnesses: &[Witness<'_>], now: Time) -> GameAssessment {
         let GameGates { history, concurrent, total, is_routine, .. } = *self;
         let live = |is_canary| {
             witnesses.iter().filter(move |one| one.is_live && one.is_canary == is_canary)
@@ -295,7 +295,7 @@ impl GameGates {
 
     /// Describes this attempt's crashes or hangs, if those beyond one for each server are clearly more than the
     /// baseline's, also over the same period.
-    pub(super) fn excess(&self) -> Option<String> {
+    pub(crate) fn excess(&self) -> Option<String> {
         let GameGates { history, concurrent, total, canary_servers_peak: servers, .. } = *self;
         let beyond = total.without(Tally { exits: servers, stalls: servers, ..Tally::default() });
         let describe = |verb: &str, of: fn(Tally) -> u64| {

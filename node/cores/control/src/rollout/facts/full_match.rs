@@ -18,7 +18,7 @@ const FULL_PERCENT: u64 = 90;
 const BOOTS_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
-pub(super) struct FullMatch {
+pub(crate) struct FullMatch {
     /// The median and the number of each boot's matches on the baseline.
     usual: BTreeMap<BootId, (u64, u8)>,
     /// The longest run of any canary, which may be that of a lobby or an idle server.
@@ -36,7 +36,7 @@ pub(super) struct FullMatch {
 
 impl FullMatch {
     /// `has_ending`: the node is a canary on which a server has ended.
-    pub(super) fn record(&mut self, id: BootId, lengths: Lengths, has_ending: bool) {
+    pub(crate) fn record(&mut self, id: BootId, lengths: Lengths, has_ending: bool) {
         let Lengths { usual_ms, usual_count, longest_ms } = lengths;
         if usual_count > 0 && (self.usual.len() < BOOTS_MAX || self.usual.contains_key(&id)) {
             self.usual.insert(id, (usual_ms, usual_count));
@@ -51,7 +51,7 @@ impl FullMatch {
     }
 
     /// Returns whether the `bake` time has endings that may have been taken for matches.
-    pub(super) fn is_needed(
+    pub(crate) fn is_needed(
         &mut self,
         exits: u64,
         is_routine: bool,
@@ -68,7 +68,7 @@ impl FullMatch {
 
     /// Describes what is missing, unless a run has lasted for a full match, or for a shorter `bake` time.
     /// `mean_ms` is the usual length while no node has reported one.
-    pub(super) fn wait(&self, bake: Duration, mean_ms: Option<u64>) -> Option<String> {
+    pub(crate) fn wait(&self, bake: Duration, mean_ms: Option<u64>) -> Option<String> {
         let own = self.own.map(|one| (one.longest_ms, one.usual_ms));
         let pooled = self.match_ms.and_then(|ms| Some((ms, self.median_ms().or(mean_ms)?)));
         let bake_ms = bake.as_millis() as u64;

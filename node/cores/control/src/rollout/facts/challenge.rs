@@ -1,4 +1,4 @@
-//! The last condition of a step: its canaries confirm their health after the bake time.
+//! The leader's request that the canaries confirm their health after the bake time, and their answers.
 //!
 //! A report does not cover the time since it was written, and failure detection takes seconds. So the leader
 //! publishes a nonce when the bake time is over, and each canary echoes it once its games have made progress
@@ -9,16 +9,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
-use cairn_types::text::name_list;
 
-use super::assessment::{Participant, Stage, at_stage};
-use super::verdict::{Verdict, Wait};
+use super::participant::{Participant, Stage, at_stage};
 use crate::timing::OVERDUE_AFTER;
 
 /// A request for confirmation.
 #[derive(Debug)]
-pub(super) struct Challenge {
-    pub(super) nonce: u64,
+pub(crate) struct Challenge {
+    pub(crate) nonce: u64,
     issued: Time,
     /// The canaries at the time of issue. Later canaries are exempt, or constant churn would block the step.
     canaries: BTreeSet<NodeId>,
@@ -28,7 +26,7 @@ pub(super) struct Challenge {
 }
 
 impl Challenge {
-    pub(super) fn new(nonce: u64, nodes: &[Participant], now: Time) -> Challenge {
+    pub(crate) fn new(nonce: u64, nodes: &[Participant], now: Time) -> Challenge {
         let canaries = at_stage(nodes, &Stage::Active).map(|one| one.node).collect();
         Challenge { nonce, issued: now, canaries, passed: BTreeSet::new() }
     }
@@ -38,37 +36,31 @@ impl Challenge {
     }
 
     /// Returns whether all challenged canaries are gone.
-    pub(super) fn is_void(&self, nodes: &[Participant]) -> bool {
+    pub(crate) fn is_void(&self, nodes: &[Participant]) -> bool {
         self.remaining(nodes).next().is_none()
     }
 
-    pub(super) fn record_answers(&mut self, nodes: &[Participant]) {
+    pub(crate) fn record_answers(&mut self, nodes: &[Participant]) {
         let passes = |one: &&Participant| {
             one.hold.is_none() && one.confirmed.as_ref().is_none_or(|all| all.contains(&self.nonce))
         };
         self.passed.extend(at_stage(nodes, &Stage::Active).filter(passes).map(|one| one.node));
     }
 
-    /// Passes once all canaries have answered. Answers take `delay` to reach this node.
-    pub(super) fn verdict(&self, nodes: &[Participant], delay: Duration, now: Time) -> Verdict {
-        let pending = || self.remaining(nodes).filter(|canary| self.awaits(&canary.node));
-        if pending().next().is_none() {
-            return Verdict::pass("");
-        }
-        let late: Vec<_> =
-            pending().filter(|canary| canary.hold.is_none()).map(|canary| &canary.name).collect();
-        if late.is_empty() || !self.is_overdue(delay, now) {
-            return Verdict::hold(Wait::Evidence, "");
-        }
-        Verdict::hold(Wait::Evidence, format!("waiting for confirmation from {}", name_list(&late)))
+    /// Returns the challenged canaries that are still active, and have not passed.
+    pub(crate) fn pending<'a>(
+        &self,
+        nodes: &'a [Participant],
+    ) -> impl Iterator<Item = &'a Participant> {
+        self.remaining(nodes).filter(|canary| self.awaits(&canary.node))
     }
 
-    pub(super) fn awaits(&self, node: &NodeId) -> bool {
+    pub(crate) fn awaits(&self, node: &NodeId) -> bool {
         self.canaries.contains(node) && !self.passed.contains(node)
     }
 
     /// Returns whether the answers are late, if they take `delay` to reach this node.
-    pub(super) fn is_overdue(&self, delay: Duration, now: Time) -> bool {
+    pub(crate) fn is_overdue(&self, delay: Duration, now: Time) -> bool {
         now.since(self.issued) > OVERDUE_AFTER + delay
     }
 }

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use cairn_gossip::{NodeId, Time};
 
-use super::metric_gates::MetricGate;
+use super::measurements::MetricGate;
 use crate::defects::Defects;
 use crate::fleet::{Fleet, Ports};
 use crate::report::Report;
 
 /// A node and its boot number.
-pub(super) type BootId = (NodeId, u64);
+pub(crate) type BootId = (NodeId, u64);
 
 /// The inputs of one observation.
 pub(crate) struct View<'a> {
@@ -35,12 +35,12 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
-    pub(super) fn report(&self, node: &NodeId) -> Option<&Report> {
+    pub(crate) fn report(&self, node: &NodeId) -> Option<&Report> {
         if *node == self.boot.0 { Some(self.own) } else { self.fleet.get(node)?.report.as_deref() }
     }
 
     /// Returns the reports of all nodes, including this one and those that are down.
-    pub(super) fn reports(&self) -> impl Iterator<Item = (BootId, &Report)> {
+    pub(crate) fn reports(&self) -> impl Iterator<Item = (BootId, &Report)> {
         let others = self.fleet.all();
         others
             .filter_map(|one| Some(((one.node, one.boot()?), one.report.as_deref()?)))

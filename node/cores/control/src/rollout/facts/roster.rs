@@ -11,50 +11,50 @@ use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
 use cairn_types::error_rate::ErrorRates;
 use cairn_types::status::{Rejection, is_transient};
 
-use super::Identity;
-use super::assessment::{
-    Health, Participant, Stage, assess, at_stage, failing, is_served, tolerates_silence,
-};
 use super::clock::{Restart, Setback, StepClock};
 use super::evidence::{BREACH, BootStats, Evidence};
 use super::game_gates::{GameAssessment, GameGates, Witness};
-use super::participation::ERROR_GATE;
+use super::participant::{Participant, Stage, at_stage, is_served, tolerates_silence};
 use super::restarts::{Exposure, Restarts};
 use super::silence::{self, Silence};
 use super::view::{BootId, View};
 use crate::defects::Defects;
 use crate::fleet::Member;
 use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
+use crate::rollout::Identity;
 use crate::timing::BASELINE_WAIT;
+
+/// The code of a failure by the rate of evaluation errors.
+pub(crate) const ERROR_GATE: &str = "gate.refused";
 
 /// The nodes of one rollout.
 #[derive(Debug)]
-pub(super) struct Roster {
+pub(crate) struct Roster {
     /// The earliest generation known to belong to the rollout. Older reports are ignored.
-    pub(super) first_generation: u64,
-    pub(super) evidence: Evidence,
+    pub(crate) first_generation: u64,
+    pub(crate) evidence: Evidence,
     /// Whether this node leads, and has merged the stored evidence since it was elected.
-    pub(super) is_restored: bool,
+    pub(crate) is_restored: bool,
     /// The nodes that reported their own failure, and whether the node or a watcher still reports it.
-    pub(super) self_reported: BTreeMap<NodeId, bool>,
+    pub(crate) self_reported: BTreeMap<NodeId, bool>,
     restarts: Restarts,
-    pub(super) silence: Silence,
-    pub(super) games: GameGates,
-    pub(super) requests: RequestGate,
-    pub(super) uptime: UptimeGate,
-    pub(super) nodes: Vec<Participant>,
+    pub(crate) silence: Silence,
+    pub(crate) games: GameGates,
+    pub(crate) requests: RequestGate,
+    pub(crate) uptime: UptimeGate,
+    pub(crate) nodes: Vec<Participant>,
     /// Whether some canary has had an incident.
-    pub(super) has_incident: bool,
+    pub(crate) has_incident: bool,
     /// Whether a host on the baseline has gone down, or has lost a server that is not back.
-    pub(super) has_baseline_loss: bool,
+    pub(crate) has_baseline_loss: bool,
     has_lost_baseline_host: bool,
 }
 
 impl Roster {
-    pub(super) fn new(identity: Identity, record: &ChannelRecord) -> Roster {
+    pub(crate) fn new(identity: Identity, record: &ChannelRecord) -> Roster {
         let chain = record.chain.iter().map_while(|signed| Directive::decode(&signed.body).ok());
         let generations =
-            chain.take_while(|one| super::identity(one) == Some(identity)).map(|one| {
+            chain.take_while(|one| crate::rollout::identity(one) == Some(identity)).map(|one| {
                 let plan = one.plan.as_ref().and_then(|plan| Directive::peek(&plan.body));
                 plan.map_or(one.generation, |(_, generation)| generation)
             });
@@ -76,7 +76,7 @@ impl Roster {
     }
 
     /// Begins an observation, and merges any `stored` evidence.
-    pub(super) fn restore(&mut self, generation: u64, stored: Option<Evidence>, view: &View<'_>) {
+    pub(crate) fn restore(&mut self, generation: u64, stored: Option<Evidence>, view: &View<'_>) {
         self.evidence.generation = generation;
         self.is_restored = view.is_leader && (self.is_restored || stored.is_some());
         if let Some(stored) = stored.filter(|_| !view.defects.evidence_forgotten.is_on()) {
@@ -94,7 +94,7 @@ impl Roster {
     }
 
     /// Records the current reports, and derives each node's record. Returns what that costs the step in bake time.
-    pub(super) fn update(
+    pub(crate) fn update(
         &mut self,
         directive: &Directive,
         rollout: &Rollout,
@@ -147,18 +147,8 @@ impl Roster {
         }
     }
 
-    /// Returns the health of the canaries, and an explanation.
-    pub(super) fn health(&self, rollout: &Rollout, is_frozen: bool) -> (Health, String) {
-        match self.evidence.failures.get(&BREACH) {
-            Some((gate, reason)) => {
-                failing(format!("gate {gate} is breached: {reason}"), is_frozen)
-            }
-            None => assess(rollout, is_frozen, &self.nodes),
-        }
-    }
-
     /// Records the first breach of a metric gate. This node relays it even if it stops being a watcher.
-    pub(super) fn record_breach(&mut self, gate: &str, reason: String) {
+    pub(crate) fn record_breach(&mut self, gate: &str, reason: String) {
         self.evidence.record_failure(BREACH, gate, &reason);
         self.self_reported.insert(BREACH, false);
     }

@@ -11,11 +11,11 @@ use cairn_merkle::Digest;
 use cairn_types::error_rate::ErrorSample;
 use serde::{Deserialize, Serialize};
 
-use super::Identity;
 use super::loss::Loss;
 use super::silence::Canary;
 use super::view::BootId;
 use crate::report::{Participation, Report, take_or_default};
+use crate::rollout::Identity;
 
 const FORMAT: u8 = 1;
 /// Maximum number of boots to store, and to keep for departed nodes. Node ids are random, so the kept boots
@@ -28,22 +28,22 @@ const WITHDRAWN_MAX: usize = 8;
 
 /// The key of a metric gate's breach among the failures, so that it is stored and relayed like them. No node has
 /// this id, and it sorts first, so truncation keeps it.
-pub(super) const BREACH: NodeId = NodeId([0; 16]);
+pub(crate) const BREACH: NodeId = NodeId([0; 16]);
 
 /// The measurements from one boot of a canary's agent.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct BootStats {
-    pub(super) name: String,
+pub(crate) struct BootStats {
+    pub(crate) name: String,
     /// The latest reported step, and the successful evaluations in that step.
-    pub(super) evaluations: (u8, u32),
-    pub(super) games: Tally,
-    pub(super) state: GameState,
-    pub(super) adoption: Adoption,
-    pub(super) probe_error: Option<String>,
+    pub(crate) evaluations: (u8, u32),
+    pub(crate) games: Tally,
+    pub(crate) state: GameState,
+    pub(crate) adoption: Adoption,
+    pub(crate) probe_error: Option<String>,
 }
 
 impl BootStats {
-    pub(super) fn of(report: &Report, part: &Participation) -> BootStats {
+    pub(crate) fn of(report: &Report, part: &Participation) -> BootStats {
         BootStats {
             name: report.name.clone(),
             evaluations: (part.step.unwrap_or(0), part.evaluations),
@@ -57,20 +57,20 @@ impl BootStats {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    pub(super) identity: Identity,
+    pub(crate) identity: Identity,
     /// A generation of the rollout. A later attempt may have the same identity.
-    pub(super) generation: u64,
+    pub(crate) generation: u64,
     /// Name and failure reason of every node that has failed, and any [`BREACH`].
-    pub(super) failures: BTreeMap<NodeId, (String, String)>,
-    pub(super) boots: BTreeMap<BootId, BootStats>,
+    pub(crate) failures: BTreeMap<NodeId, (String, String)>,
+    pub(crate) boots: BTreeMap<BootId, BootStats>,
     /// The fleet's game statistics on the baseline version. Stored because no node serves it in the last
     /// step.
-    pub(super) baseline: Tally,
+    pub(crate) baseline: Tally,
     /// The fleet's evaluation errors on the baseline.
-    pub(super) baseline_errors: ErrorSample,
+    pub(crate) baseline_errors: ErrorSample,
     /// The silent canaries. This and the next field follow the others, unless both are empty.
     #[serde(skip)]
-    pub(super) silent: BTreeMap<NodeId, Canary>,
+    pub(crate) silent: BTreeMap<NodeId, Canary>,
     /// The versions that were rolled back for lost hosts or servers, by the first generation of that rollout. Each
     /// rollout of the channel takes them over from the one before.
     #[serde(skip)]
@@ -78,7 +78,7 @@ pub struct Evidence {
 }
 
 impl Evidence {
-    pub(super) fn new(identity: Identity) -> Evidence {
+    pub(crate) fn new(identity: Identity) -> Evidence {
         Evidence {
             identity,
             generation: 0,
@@ -124,7 +124,7 @@ impl Evidence {
     }
 
     /// Records that a node has failed. Its first reason stands, except that harm replaces an absence.
-    pub(super) fn record_failure(&mut self, node: NodeId, name: &str, reason: &str) {
+    pub(crate) fn record_failure(&mut self, node: NodeId, name: &str, reason: &str) {
         let known = self.failures.get(&node);
         if known.is_none_or(|(_, known)| Loss::is_absence(known) && !Loss::is_absence(reason)) {
             self.failures.insert(node, (name.to_owned(), reason.to_owned()));
@@ -149,12 +149,12 @@ impl Evidence {
     }
 
     /// Takes over the withdrawn versions of any `stored` rollout of the channel.
-    pub(super) fn inherit_withdrawn(&mut self, stored: &Evidence) {
+    pub(crate) fn inherit_withdrawn(&mut self, stored: &Evidence) {
         self.withdrawn.extend(&stored.withdrawn);
     }
 
     /// Records whether losses end the rollout that began at `generation`.
-    pub(super) fn record_withdrawal(&mut self, generation: u64, is_ending: bool) {
+    pub(crate) fn record_withdrawal(&mut self, generation: u64, is_ending: bool) {
         let (version, ..) = self.identity;
         self.withdrawn.remove(&generation);
         self.withdrawn.extend(is_ending.then_some((generation, version)));
@@ -164,13 +164,13 @@ impl Evidence {
     }
 
     /// Returns whether they have ended another rollout of the version than the one that began at `generation`.
-    pub(super) fn was_withdrawn(&self, generation: u64) -> bool {
+    pub(crate) fn was_withdrawn(&self, generation: u64) -> bool {
         let (version, ..) = self.identity;
         self.withdrawn.iter().any(|(began, earlier)| *began != generation && *earlier == version)
     }
 
     /// Merges a boot's measurements. Returns whether they have a new exit or stall.
-    pub(super) fn record(&mut self, id: BootId, stats: BootStats) -> bool {
+    pub(crate) fn record(&mut self, id: BootId, stats: BootStats) -> bool {
         let known = self.boots.entry(id).or_default();
         let has_incident = known.games.merge_max(stats.games).has_other_incidents(known.games);
         let games = known.games.merge_max(stats.games);
@@ -186,7 +186,7 @@ impl Evidence {
     }
 
     /// Keeps the larger sample of the baseline.
-    pub(super) fn record_baseline(&mut self, games: Tally, errors: ErrorSample) {
+    pub(crate) fn record_baseline(&mut self, games: Tally, errors: ErrorSample) {
         if games.game_ms >= self.baseline.game_ms || games.exits > self.baseline.exits {
             self.baseline = games;
         }
@@ -196,43 +196,43 @@ impl Evidence {
     }
 
     /// Merges a stored copy.
-    pub(super) fn merge(&mut self, stored: Evidence) {
+    pub(crate) fn merge(&mut self, stored: Evidence) {
         self.failures.extend(stored.failures);
         stored.boots.into_iter().for_each(|(id, stats)| _ = self.record(id, stats));
         self.record_baseline(stored.baseline, stored.baseline_errors);
     }
 
     /// Drops the boots of departed nodes beyond the limit.
-    pub(super) fn trim(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+    pub(crate) fn trim(&mut self, is_known: impl Fn(&NodeId) -> bool) {
         let mut departed = 0..BOOTS_MAX;
         self.boots.retain(|(node, _), _| is_known(node) || departed.next().is_some());
     }
 
     /// Returns whether any game has run the new version.
-    pub(super) fn is_adopted(&self) -> bool {
+    pub(crate) fn is_adopted(&self) -> bool {
         self.boots.values().any(|stats| stats.adoption == Adoption::Loaded)
     }
 
     /// Returns a node's boots, oldest first.
-    pub(super) fn boots_of(&self, node: NodeId) -> impl DoubleEndedIterator<Item = &BootStats> {
+    pub(crate) fn boots_of(&self, node: NodeId) -> impl DoubleEndedIterator<Item = &BootStats> {
         self.boots.range((node, 0)..=(node, u64::MAX)).map(|(_, stats)| stats)
     }
 
     /// Returns whether a node had servers when its agent stopped, and none has reported since.
-    pub(super) fn has_lost_servers(&self, node: NodeId) -> bool {
+    pub(crate) fn has_lost_servers(&self, node: NodeId) -> bool {
         let has_seen = |one: &BootStats| one.state != GameState::Absent || one.games.game_ms > 0;
         let latest = self.boots_of(node).rev().enumerate().find(|(_, one)| has_seen(one));
         latest.is_some_and(|(restarts, one)| restarts > 0 && one.state != GameState::Absent)
     }
 
     /// Returns the boots of the nodes that have not failed.
-    pub(super) fn passing(&self) -> impl Iterator<Item = (NodeId, &BootStats)> {
+    pub(crate) fn passing(&self) -> impl Iterator<Item = (NodeId, &BootStats)> {
         let all = self.boots.iter().map(|((node, _), stats)| (*node, stats));
         all.filter(|(node, _)| !self.failures.contains_key(node))
     }
 
     /// Returns the successful evaluations in a step, on the nodes that have not failed.
-    pub(super) fn evaluations(&self, step: u8) -> u64 {
+    pub(crate) fn evaluations(&self, step: u8) -> u64 {
         let counts = self.passing().map(|(_, stats)| stats.evaluations);
         counts.filter(|(of, _)| *of == step).map(|(_, count)| u64::from(count)).sum()
     }

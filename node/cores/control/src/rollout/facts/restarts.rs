@@ -12,7 +12,7 @@ use super::loss::Loss;
 
 /// Whether a crash of a node's agent would count against the new version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Exposure {
+pub(crate) enum Exposure {
     /// The current step did not add the node, or it is stopping gracefully.
     Exempt,
     /// A crash would count, and the node is live.
@@ -30,12 +30,12 @@ struct Process {
 
 /// The last observed process of each node during one rollout.
 #[derive(Debug, Default)]
-pub(super) struct Restarts(BTreeMap<NodeId, Process>);
+pub(crate) struct Restarts(BTreeMap<NodeId, Process>);
 
 impl Restarts {
     /// Records a node's current process, and returns why the node has failed, if it has. `boot` identifies
     /// the process if it follows a crash. One quick restart is tolerated; a second one is a crash loop.
-    pub(super) fn observe(
+    pub(crate) fn observe(
         &mut self,
         node: NodeId,
         boot: Option<u64>,
@@ -52,7 +52,7 @@ impl Restarts {
         }
     }
 
-    pub(super) fn retain(&mut self, is_known: impl Fn(&NodeId) -> bool) {
+    pub(crate) fn retain(&mut self, is_known: impl Fn(&NodeId) -> bool) {
         self.0.retain(|node, _| is_known(node));
     }
 }

@@ -1,5 +1,4 @@
-//! The gate on canaries whose managed files are edited. A server that runs an edit is no evidence for the
-//! version, least of all if someone has corrected a crash by hand.
+//! The canaries whose managed files were edited by hand.
 //!
 //! The server outlives its agent, so the hold continues while the agent restarts. A host that stays away is left
 //! out, like any other that has stopped.
@@ -8,10 +7,8 @@ use std::collections::BTreeMap;
 
 use cairn_core::files::Integrity;
 use cairn_gossip::{NodeId, Time};
-use cairn_types::text::name_list;
 
-use super::assessment::{Participant, Stage};
-use super::verdict::{Verdict, Wait};
+use super::participant::{Participant, Stage};
 use crate::timing::SILENCE_MAX;
 
 #[derive(Debug)]
@@ -23,10 +20,10 @@ struct Canary {
 
 /// The canaries of one rollout that are not intact.
 #[derive(Debug, Default)]
-pub(super) struct EditGate(BTreeMap<NodeId, Canary>);
+pub(crate) struct Edits(BTreeMap<NodeId, Canary>);
 
-impl EditGate {
-    pub(super) fn record(&mut self, nodes: &[Participant], now: Time) {
+impl Edits {
+    pub(crate) fn record(&mut self, nodes: &[Participant], now: Time) {
         for Participant { node, name, stage, integrity, .. } in nodes {
             match (stage, *integrity) {
                 // An agent that has just started has yet to read its manifests.
@@ -42,23 +39,12 @@ impl EditGate {
         self.0.retain(|_, canary| now.since(canary.reported_at) < SILENCE_MAX);
     }
 
-    pub(super) fn verdict(&self) -> Verdict {
-        let worst = self.worst();
-        let holding = self.0.values().filter(|canary| canary.integrity == worst);
-        let names = name_list(&holding.map(|canary| &canary.name).collect::<Vec<_>>());
-        match worst {
-            Integrity::Intact => Verdict::pass(""),
-            Integrity::Repaired => {
-                Verdict::hold(Wait::Evidence, format!("the repaired files bake again on {names}"))
-            }
-            Integrity::Edited => Verdict::hold(
-                Wait::Health,
-                format!("files were edited on {names}: run `cairn repair` there"),
-            ),
-        }
+    pub(crate) fn names(&self, integrity: Integrity) -> Vec<&String> {
+        let matching = self.0.values().filter(|canary| canary.integrity == integrity);
+        matching.map(|canary| &canary.name).collect()
     }
 
-    pub(super) fn worst(&self) -> Integrity {
+    pub(crate) fn worst(&self) -> Integrity {
         self.0.values().map(|canary| canary.integrity).max().unwrap_or_default()
     }
 }
@@ -67,12 +53,13 @@ impl EditGate {
 mod tests {
     use cairn_core::files::Integrity::{Edited, Intact, Repaired};
 
-    use super::super::assessment::tests::nodes;
+    use super::super::participant::fixture::nodes;
     use super::*;
+    use crate::rollout::gates::edits::verdict;
 
     #[test]
     fn the_hold_outlasts_a_restart_of_the_agent_but_not_its_removal() {
-        let mut gate = EditGate::default();
+        let mut gate = Edits::default();
         for (seconds, canary, passes) in [
             (0, Some((Stage::Unreported, Edited)), true),
             (1, Some((Stage::Active, Edited)), false),
@@ -88,7 +75,7 @@ mod tests {
             let canary = canary
                 .map(|(stage, integrity)| Participant { integrity, ..nodes(&[stage]).remove(0) });
             gate.record(canary.as_slice(), Time::from_millis(seconds * 1_000));
-            assert_eq!(gate.verdict().passes(), passes, "after {seconds} s");
+            assert_eq!(verdict(&gate).passes(), passes, "after {seconds} s");
         }
     }
 }

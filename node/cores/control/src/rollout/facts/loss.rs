@@ -3,7 +3,7 @@
 use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Loss {
+pub(crate) enum Loss {
     Restarted,
     RefusesConnections,
     Frozen,
@@ -12,7 +12,7 @@ pub(super) enum Loss {
 
 impl Loss {
     /// Returns whether the reason of a failure is a single absence, which a power loss or a reboot explains.
-    pub(super) fn is_absence(reason: &str) -> bool {
+    pub(crate) fn is_absence(reason: &str) -> bool {
         let absences = [Loss::Restarted, Loss::RefusesConnections, Loss::Frozen];
         absences.iter().any(|loss| loss.to_string() == reason)
     }

@@ -1,6 +1,6 @@
-//! Gates on external metrics: the schedule of the leader's measurements, and their verdicts.
+//! The leader's measurements of external metrics: their schedule, and their results.
 //!
-//! A measurement passes a step only if it began under the step's current [challenge](super::confirmation), and
+//! A measurement passes a step only if it began under the step's current [challenge](super::challenge), and
 //! therefore after the bake time. Whatever voids the challenge, such as a pause or a failover, voids it too.
 
 use std::time::Duration;
@@ -68,7 +68,7 @@ impl MetricGate {
 
 /// The measurements of one gate in one rollout. At most one runs at a time.
 #[derive(Debug, Default)]
-pub(super) struct GateState {
+pub(crate) struct GateState {
     /// The start of the latest measurement, or before the first, the time when a canary was first seen.
     started: Option<Time>,
     /// The challenge under which the latest measurement began.
@@ -82,7 +82,7 @@ pub(super) struct GateState {
 
 impl GateState {
     /// Starts a measurement after each interval, and at once for a new challenge.
-    pub(super) fn start_if_due(
+    pub(crate) fn start_if_due(
         &mut self,
         gate: &MetricGate,
         challenge: Option<u64>,
@@ -98,7 +98,7 @@ impl GateState {
     }
 
     /// Completes the running measurement, and returns its breach. Ignores a reading for an earlier rollout.
-    pub(super) fn complete(
+    pub(crate) fn complete(
         &mut self,
         gate: &MetricGate,
         started: Time,
@@ -117,7 +117,7 @@ impl GateState {
     }
 
     /// Returns the latest error, or else whether `challenge` still needs a measurement.
-    pub(super) fn hold_reason(&self, challenge: Option<u64>) -> Option<String> {
+    pub(crate) fn hold_reason(&self, challenge: Option<u64>) -> Option<String> {
         let is_pending = challenge.is_some() && self.passed != challenge;
         self.error.clone().or_else(|| is_pending.then(|| "it is being measured".to_owned()))
     }

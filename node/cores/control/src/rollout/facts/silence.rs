@@ -32,13 +32,13 @@ const LOST_MAX: usize = 4_096;
 /// A canary at its last report. The leader stores this with the evidence, because a sidecar is listed as down for
 /// only a minute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Canary {
-    pub(super) name: String,
-    pub(super) boot: u64,
-    pub(super) freezes_count: u32,
-    pub(super) is_ephemeral: bool,
+pub(crate) struct Canary {
+    pub(crate) name: String,
+    pub(crate) boot: u64,
+    pub(crate) freezes_count: u32,
+    pub(crate) is_ephemeral: bool,
     /// The step in which it was lost.
-    pub(super) step: u8,
+    pub(crate) step: u8,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,24 +64,24 @@ struct Lost {
 
 /// The state of the step.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Step {
-    pub(super) index: u8,
-    pub(super) canaries_count: usize,
-    pub(super) is_stalled: bool,
+pub(crate) struct Step {
+    pub(crate) index: u8,
+    pub(crate) canaries_count: usize,
+    pub(crate) is_stalled: bool,
 }
 
 /// The changes of one observation.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Outcome {
+pub(crate) struct Outcome {
     /// The name and the reason of each canary that fails.
-    pub(super) failures: Vec<(NodeId, String, Loss)>,
+    pub(crate) failures: Vec<(NodeId, String, Loss)>,
     /// A sidecar that was excused, so that the step must bake again.
-    pub(super) excused: Option<String>,
-    pub(super) has_new_silence: bool,
+    pub(crate) excused: Option<String>,
+    pub(crate) has_new_silence: bool,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Silence {
+pub(crate) struct Silence {
     lost: BTreeMap<NodeId, Lost>,
     /// The boot of each member that was down at the last observation, and the time since which it is.
     down: BTreeMap<NodeId, (u64, Time)>,
@@ -128,7 +128,7 @@ fn is_drained(member: &Member, part: &Participation) -> bool {
 
 impl Silence {
     /// Continues the silences that an earlier leader has stored. Their time begins again.
-    pub(super) fn restore(&mut self, stored: &BTreeMap<NodeId, Canary>, now: Time) {
+    pub(crate) fn restore(&mut self, stored: &BTreeMap<NodeId, Canary>, now: Time) {
         for (node, canary) in stored {
             let lost = Lost {
                 canary: canary.clone(),
@@ -142,7 +142,7 @@ impl Silence {
     }
 
     /// `down` has the members that are down and whose loss counts against the step.
-    pub(super) fn observe<'a>(
+    pub(crate) fn observe<'a>(
         &mut self,
         down: impl Iterator<Item = (&'a Member, &'a Participation)>,
         step: Step,
@@ -259,27 +259,27 @@ impl Silence {
     }
 
     /// Returns whether a member's loss and its return do not count.
-    pub(super) fn is_left_out(&self, node: &NodeId) -> bool {
+    pub(crate) fn is_left_out(&self, node: &NodeId) -> bool {
         self.lost
             .get(node)
             .is_some_and(|lost| matches!(lost.state, State::Drained | State::Excused))
     }
 
     /// Returns the silent canaries.
-    pub(super) fn silent(&self) -> impl Iterator<Item = (NodeId, &Canary)> {
+    pub(crate) fn silent(&self) -> impl Iterator<Item = (NodeId, &Canary)> {
         let silent = self.lost.iter().filter(|(_, lost)| lost.state == State::Silent);
         silent.map(|(node, lost)| (*node, &lost.canary))
     }
 
     /// Lets the step go on without a silent canary, and returns the length of its silence.
-    pub(super) fn tolerate(&mut self, node: &NodeId, now: Time) -> Duration {
+    pub(crate) fn tolerate(&mut self, node: &NodeId, now: Time) -> Duration {
         let Some(lost) = self.lost.get_mut(node) else { return Duration::ZERO };
         lost.is_tolerated = true;
         lost.silence(now)
     }
 
     /// Returns the length of a canary's silence, if it counts as a failure by now.
-    pub(super) fn overdue(&self, node: &NodeId, is_stalled: bool, now: Time) -> Option<Duration> {
+    pub(crate) fn overdue(&self, node: &NodeId, is_stalled: bool, now: Time) -> Option<Duration> {
         let lost = self.lost.get(node)?;
         let silence = lost.silence(now);
         (silence >= SILENCE_MAX || is_stalled && !lost.was_stalled).then_some(silence)

@@ -1,0 +1,24 @@
+//! Has one long-lived server stayed up for a whole bake time? A server that is scaled in takes with it a crash that
+//! would have come a little later, so the time of successive ones must not add up.
+//!
+//! **Reads** the servers' uptimes by program. A program is long-lived if most of its servers on the baseline have
+//! been up for the bake time, and it is not declared as a match.
+//!
+//! **Holds** after the bake time, while a canary runs such a program and none of those servers has lasted that long.
+//! One is enough for the whole rollout. **Never fails** the step.
+
+use crate::rollout::facts::StepFacts;
+use crate::rollout::verdict::{Verdict, Wait};
+
+pub(super) fn verdict(facts: &StepFacts<'_>) -> Verdict {
+    if is_waiting(facts) {
+        Verdict::hold(Wait::Evidence, "waiting for one server to stay up for the whole bake time")
+    } else {
+        Verdict::pass("")
+    }
+}
+
+/// Returns whether the bake time is over, but was spread over several long-lived servers.
+pub(crate) fn is_waiting(facts: &StepFacts<'_>) -> bool {
+    facts.step.is_baked(facts.inputs.rollout) && facts.roster.uptime.is_waiting()
+}
