@@ -187,13 +187,13 @@ impl Rollouts {
             let repeated = roster.evidence.failures.iter().filter(move |(node, _)| {
                 is_watcher || roster.self_reported.get(node) == Some(&false)
             });
-            repeated.map(|(node, (name, reason))| RelayedFailure {
+            repeated.map(|(node, failure)| RelayedFailure {
                 channel: channel.clone(),
                 generation: roster.evidence.generation,
                 salt: roster.evidence.identity.2,
                 node: *node,
-                name: name.clone(),
-                reason: reason.clone(),
+                name: failure.name.clone(),
+                reason: failure.cause.to_string(),
             })
         });
         all.take(RELAYED_MAX).collect()

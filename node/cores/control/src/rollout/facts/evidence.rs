@@ -11,7 +11,7 @@ use cairn_merkle::Digest;
 use cairn_types::error_rate::ErrorSample;
 use serde::{Deserialize, Serialize};
 
-use super::loss::Loss;
+use super::failure::Failure;
 use super::silence::Canary;
 use super::view::BootId;
 use crate::report::{Participation, Report, take_or_default};
@@ -60,8 +60,8 @@ pub struct Evidence {
     pub(crate) identity: Identity,
     /// A generation of the rollout. A later attempt may have the same identity.
     pub(crate) generation: u64,
-    /// Name and failure reason of every node that has failed, and any [`BREACH`].
-    pub(crate) failures: BTreeMap<NodeId, (String, String)>,
+    /// Every node that has failed, and any [`BREACH`].
+    pub(crate) failures: BTreeMap<NodeId, Failure>,
     pub(crate) boots: BTreeMap<BootId, BootStats>,
     /// The fleet's game statistics on the baseline version. Stored because no node serves it in the last
     /// step.
@@ -124,10 +124,10 @@ impl Evidence {
     }
 
     /// Records that a node has failed. Its first reason stands, except that harm replaces an absence.
-    pub(crate) fn record_failure(&mut self, node: NodeId, name: &str, reason: &str) {
+    pub(crate) fn record_failure(&mut self, node: NodeId, failure: Failure) {
         let known = self.failures.get(&node);
-        if known.is_none_or(|(_, known)| Loss::is_absence(known) && !Loss::is_absence(reason)) {
-            self.failures.insert(node, (name.to_owned(), reason.to_owned()));
+        if known.is_none_or(|known| !known.cause.is_harm() && failure.cause.is_harm()) {
+            self.failures.insert(node, failure);
         }
     }
 
@@ -137,7 +137,7 @@ impl Evidence {
 
     /// Returns whether some failure is more than an absence.
     pub(crate) fn has_harm(&self) -> bool {
-        self.failures.values().any(|(_, reason)| !Loss::is_absence(reason))
+        self.failures.values().any(|failure| failure.cause.is_harm())
     }
 
     /// Returns whether the failures or the silent canaries differ from `stored`. Unlike totals, they are written at
@@ -255,7 +255,7 @@ mod tests {
         Evidence {
             identity: (Digest([1; 32]), Digest([2; 32]), 303),
             generation: 304,
-            failures: [(NodeId([3; 16]), ("game-3".into(), "slow".into()))].into(),
+            failures: [(NodeId([3; 16]), Failure::fault("game-3", "slow"))].into(),
             boots: boots
                 .map(|(node, boot, count)| ((NodeId([node; 16]), boot), stats(count)))
                 .into(),

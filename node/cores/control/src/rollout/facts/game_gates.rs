@@ -12,6 +12,7 @@ use cairn_games::{GameState, Hold, Lengths, Measurements, SHORT_MAX, Servers, Ta
 use cairn_gossip::{NodeId, Time};
 use cairn_types::duration::show;
 
+use super::failure::Failure;
 use super::full_match::FullMatch;
 use super::view::BootId;
 use crate::timing::{CONCURRENT_MS_MIN, REPORT_SKEW};
@@ -83,8 +84,7 @@ struct Boot {
 /// The result of the gates.
 #[derive(Debug, Default)]
 pub(crate) struct GameAssessment {
-    /// Name and reason of each canary that fails.
-    pub(crate) failures: BTreeMap<NodeId, (String, String)>,
+    pub(crate) failures: BTreeMap<NodeId, Failure>,
     /// The nodes that have had no server for longer than a pause between matches.
     pub(crate) drained: BTreeSet<NodeId>,
     /// Whether the channel has servers, so that only those are evidence.
@@ -240,7 +240,10 @@ impl GameGates {
             let trials = live(true).count().max(1) as u64;
             self::baseline(history, concurrent).shows_loop(servers, streak, total, trials)
         };
-        let mut failures = self.runs.failures.clone();
+        let counted = self.runs.failures.iter();
+        let mut failures = BTreeMap::from_iter(
+            counted.map(|(node, (name, reason))| (*node, Failure::fault(name, reason))),
+        );
         for one in witnesses.iter().filter(|one| one.is_canary) {
             let Measurements { canary, probe_error, .. } = one.measured;
             let reason = match (probe_error, &one.servers.streak) {
@@ -257,13 +260,13 @@ impl GameGates {
                 }
                 _ => continue,
             };
-            failures.insert(one.id.0, (one.name.to_owned(), reason));
+            failures.insert(one.id.0, Failure::fault(one.name, reason));
         }
         if is_loop(self.streak(live(true), now), total, self.pod_size.max(1)) {
             let count = self.generations.len();
             let reason = format!("its server crashed, in {count} successive pods (gate.crashed)");
             let all = self.replacements.iter();
-            failures.extend(all.map(|(node, (name, _))| (*node, (name.clone(), reason.clone()))));
+            failures.extend(all.map(|(node, (name, _))| (*node, Failure::fault(name, &reason))));
         }
         let is_drained = |one: &&Witness<'_>| {
             let since = self.boots.get(&one.id).and_then(|boot| boot.empty_since);

@@ -1,7 +1,7 @@
 //! The facts of a rollout: everything that is remembered between observations.
 //!
 //! Facts say what has happened to each canary, and whether it has *failed*. Only the [gates](super::gates) say what
-//! that means for the step. A failure is *harm*, except for an [absence](loss), which a power loss also explains.
+//! that means for the step. A failure is *harm*, except for an [absence](failure), which a power loss also explains.
 //!
 //! | module | records | fails a canary that |
 //! |---|---|---|
@@ -20,9 +20,9 @@ pub(super) mod challenge;
 pub(super) mod clock;
 pub(super) mod edits;
 pub(super) mod evidence;
+pub(super) mod failure;
 mod full_match;
 pub(super) mod game_gates;
-pub(super) mod loss;
 pub(super) mod measurements;
 pub(super) mod participant;
 mod restarts;

@@ -8,7 +8,7 @@ use cairn_gossip::{NodeId, Rollout};
 use cairn_types::channels::Node;
 use cairn_types::duration::show;
 
-use super::loss::Loss;
+use super::failure::Cause;
 
 /// A node in a rollout.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub(crate) enum Stage {
     /// A canary that has been silent for too long, or that the step can do without. It counts as failed until it returns.
     Lost(Duration),
     /// Rejected the version, failed a gate or crashed.
-    Failed(String),
+    Failed(Cause),
 }
 
 impl Stage {
@@ -63,13 +63,13 @@ impl Stage {
             Stage::Lost(silence) => {
                 Some(format!("it has been silent for {} (node.down)", show(*silence)))
             }
-            Stage::Failed(reason) => Some(reason.clone()),
+            Stage::Failed(cause) => Some(cause.to_string()),
             _ => None,
         }
     }
 
     pub(crate) fn is_harmed(&self) -> bool {
-        matches!(self, Stage::Failed(reason) if !Loss::is_absence(reason))
+        matches!(self, Stage::Failed(cause) if cause.is_harm())
     }
 
     /// Returns the reason why a canary that has the version does not run it. Such a canary is no evidence. It

@@ -8,7 +8,7 @@ use std::mem::replace;
 
 use cairn_gossip::NodeId;
 
-use super::loss::Loss;
+use super::failure::Loss;
 
 /// Whether a crash of a node's agent would count against the new version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,6 +13,7 @@ use cairn_types::status::{Rejection, is_transient};
 
 use super::clock::{Restart, Setback, StepClock};
 use super::evidence::{BREACH, BootStats, Evidence};
+use super::failure::Failure;
 use super::game_gates::{GameAssessment, GameGates, Witness};
 use super::participant::{Participant, Stage, at_stage, is_served, tolerates_silence};
 use super::restarts::{Exposure, Restarts};
@@ -116,8 +117,8 @@ impl Roster {
         failures.extend(self.error_failures(directive, rollout, step, view));
         failures.extend(self.request_failures(directive, rollout, view));
         // Another node may know too little of the baseline, so only the leader's comparisons are final.
-        for (node, (name, reason)) in failures.iter().filter(|_| self.is_restored) {
-            self.evidence.record_failure(*node, name, reason);
+        for (node, failure) in failures.iter().filter(|_| self.is_restored) {
+            self.evidence.record_failure(*node, failure.clone());
         }
         failures.extend(self.evidence.failures.clone());
         failures.remove(&BREACH);
@@ -149,7 +150,7 @@ impl Roster {
 
     /// Records the first breach of a metric gate. This node relays it even if it stops being a watcher.
     pub(crate) fn record_breach(&mut self, gate: &str, reason: String) {
-        self.evidence.record_failure(BREACH, gate, &reason);
+        self.evidence.record_failure(BREACH, Failure::fault(gate, reason));
         self.self_reported.insert(BREACH, false);
     }
 
@@ -260,7 +261,7 @@ impl Roster {
         directive: &Directive,
         rollout: &Rollout,
         view: &View<'_>,
-    ) -> Vec<(NodeId, (String, String))> {
+    ) -> Vec<(NodeId, Failure)> {
         let generations = self.first_generation..=directive.generation;
         let reports = view.reports().filter_map(|(id, report)| {
             let part = report.rollout(&directive.channel)?;
@@ -277,7 +278,9 @@ impl Roster {
         );
         let failures = self.requests.failures(view.now).filter(|_| view.is_leader);
         let name = |node| evidence.boots_of(node).next_back().map(|boot| boot.name.clone());
-        failures.map(|(node, reason)| (node, (name(node).unwrap_or_default(), reason))).collect()
+        failures
+            .map(|(node, reason)| (node, Failure::fault(name(node).unwrap_or_default(), reason)))
+            .collect()
     }
 
     /// Returns the canaries without a baseline of their own whose error rate exceeds the fleet's.
@@ -287,7 +290,7 @@ impl Roster {
         rollout: &Rollout,
         step: &StepClock,
         view: &View<'_>,
-    ) -> Vec<(NodeId, (String, String))> {
+    ) -> Vec<(NodeId, Failure)> {
         // The reports with the baseline's errors may be slower than a canary's. The step waits for them in any case.
         let is_unreported = |one: &Member| {
             one.report.as_deref().is_none_or(|report| stage(directive, report) == Stage::Unreported)
@@ -301,7 +304,7 @@ impl Roster {
         let failures = view.reports().filter_map(|((node, _), report)| {
             let (sample, reason) = self.canary(directive, report)?.measured.errors.as_ref()?;
             ErrorRates::pooled([sample]).regression(&baseline, allowed)?;
-            Some((node, (report.name.clone(), format!("{reason} ({ERROR_GATE})"))))
+            Some((node, Failure::fault(&report.name, format!("{reason} ({ERROR_GATE})"))))
         });
         failures.collect()
     }
@@ -352,7 +355,7 @@ impl Roster {
         directive: &Directive,
         rollout: &Rollout,
         step: &StepClock,
-        failures: &BTreeMap<NodeId, (String, String)>,
+        failures: &BTreeMap<NodeId, Failure>,
         view: &View<'_>,
     ) -> Vec<Participant> {
         let View { own, fleet, now, .. } = *view;
@@ -397,8 +400,8 @@ impl Roster {
                 self.silence.overdue(&node, is_stalled, now).map_or(Stage::Silent, Stage::Lost);
             participant(node, canary.name.clone(), None, stage)
         });
-        let failed = failures.iter().map(|(node, (name, reason))| {
-            participant(*node, name.clone(), None, Stage::Failed(reason.clone()))
+        let failed = failures.iter().map(|(node, Failure { name, cause })| {
+            participant(*node, name.clone(), None, Stage::Failed(cause.clone()))
         });
         let rest = own
             .into_iter()
@@ -433,7 +436,8 @@ impl Roster {
         });
         for (node, report, is_live) in reports.chain([(view.boot.0, view.own, true)]) {
             if let Some(Rejection { code, reason }) = self.failure(directive, report) {
-                self.evidence.record_failure(node, &report.name, &format!("{reason} ({code})"));
+                let failure = Failure::reported(&report.name, format!("{reason} ({code})"));
+                self.evidence.record_failure(node, failure);
                 *self.self_reported.entry(node).or_default() |= is_live;
             }
             let is_watcher = is_live && report.reachability.is_some_and(|reach| reach.reaches);
@@ -441,7 +445,8 @@ impl Roster {
                 if (&one.channel, one.salt) == (&directive.channel, self.evidence.identity.2)
                     && (self.first_generation..=directive.generation).contains(&one.generation)
                 {
-                    self.evidence.record_failure(one.node, &one.name, &one.reason);
+                    self.evidence
+                        .record_failure(one.node, Failure::reported(&one.name, &one.reason));
                     self.self_reported
                         .entry(one.node)
                         .and_modify(|is_reported| *is_reported |= is_watcher);
@@ -477,11 +482,11 @@ impl Roster {
         for member in fleet.all().filter(|member| member.report.is_some()) {
             let exposure = self.exposure(directive, step, member, now);
             let crash = self.restarts.observe(member.node, member.boot_after_crash(), exposure);
-            failures.extend(crash.map(|reason| (member.node, member.name(), reason)));
+            failures.extend(crash.map(|loss| (member.node, Failure::loss(member.name(), loss))));
         }
         self.restarts.retain(|node| fleet.contains(node));
-        for (node, name, reason) in failures {
-            self.evidence.record_failure(node, &name, &reason.to_string());
+        for (node, failure) in failures {
+            self.evidence.record_failure(node, failure);
         }
         self.evidence.silent =
             self.silence.silent().map(|(node, canary)| (node, canary.clone())).collect();

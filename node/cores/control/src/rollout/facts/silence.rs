@@ -17,7 +17,7 @@ use std::time::Duration;
 use cairn_gossip::{NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use super::loss::Loss;
+use super::failure::{Failure, Loss};
 use super::view::View;
 use crate::fleet::Member;
 use crate::report::Participation;
@@ -73,8 +73,7 @@ pub(crate) struct Step {
 /// The changes of one observation.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// The name and the reason of each canary that fails.
-    pub(crate) failures: Vec<(NodeId, String, Loss)>,
+    pub(crate) failures: Vec<(NodeId, Failure)>,
     /// A sidecar that was excused, so that the step must bake again.
     pub(crate) excused: Option<String>,
     pub(crate) has_new_silence: bool,
@@ -181,7 +180,7 @@ impl Silence {
             let failure = lost.follow(node, view);
             outcome
                 .failures
-                .extend(failure.map(|reason| (*node, lost.canary.name.clone(), reason)));
+                .extend(failure.map(|loss| (*node, Failure::loss(&lost.canary.name, loss))));
         }
         self.lost.retain(|node, lost| lost.state == State::Silent || view.fleet.contains(node));
         outcome

@@ -25,6 +25,7 @@ use cairn_types::text::name_list;
 
 use crate::rollout::facts::StepFacts;
 use crate::rollout::facts::evidence::BREACH;
+use crate::rollout::facts::failure::Failure;
 use crate::rollout::facts::participant::{
     Health, Participant, Stage, at_stage, canaries_count, failed_count, is_mostly_deferred,
     is_served,
@@ -45,7 +46,9 @@ pub(super) fn verdict(facts: &StepFacts<'_>) -> Verdict {
 /// Returns the health of the canaries, and an explanation. It precedes the verdict, because the clock needs it.
 pub(crate) fn health(roster: &Roster, rollout: &Rollout, is_frozen: bool) -> (Health, String) {
     match roster.evidence.failures.get(&BREACH) {
-        Some((gate, reason)) => failing(format!("gate {gate} is breached: {reason}"), is_frozen),
+        Some(Failure { name, cause }) => {
+            failing(format!("gate {name} is breached: {cause}"), is_frozen)
+        }
         None => assess(rollout, is_frozen, &roster.nodes),
     }
 }
@@ -147,7 +150,7 @@ mod tests {
     use crate::rollout::facts::participant::fixture::{nodes, rollout};
 
     fn failed() -> Stage {
-        Stage::Failed("slow".to_owned())
+        Stage::Failed("slow".to_owned().into())
     }
 
     #[test]
@@ -165,7 +168,7 @@ mod tests {
 
     #[test]
     fn silence_holds_a_step_until_it_counts_as_a_failure() {
-        let down = |reason| Stage::Failed(format!("{reason} (node.down)"));
+        let down = |reason| Stage::Failed(format!("{reason} (node.down)").into());
         let lost = || Stage::Lost(Duration::from_secs(120));
         for (failing_max, stages, health, is_by_silence) in [
             (0, [Active, Stage::Silent], Health::Waiting, false),
