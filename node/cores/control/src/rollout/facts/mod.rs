@@ -10,7 +10,7 @@
 //! | [`evidence`] | the failures and totals, which the leader stores | |
 //! | [`silence`] | the canaries that were declared down | is absent: it crashed, froze or stays silent |
 //! | [`restarts`] | the crashes of agents that are back | crashes twice in a step |
-//! | [`game_gates`] | the servers on both versions | has a crash loop, a failed probe, or too many crashed matches |
+//! | [`games`] | the servers on both versions | has a crash loop, a failed probe, or too many crashed matches |
 //! | [`clock`] | the bake time, and the time towards the deadline | |
 //! | [`edits`] | the files that were edited on canaries | |
 //! | [`challenge`] | the canaries' confirmations | |
@@ -21,8 +21,7 @@ pub(super) mod clock;
 pub(super) mod edits;
 pub(super) mod evidence;
 pub(super) mod failure;
-mod full_match;
-pub(super) mod game_gates;
+pub(super) mod games;
 pub(super) mod measurements;
 pub(super) mod participant;
 mod restarts;

@@ -14,7 +14,7 @@ use cairn_types::status::{Rejection, is_transient};
 use super::clock::{Restart, Setback, StepClock};
 use super::evidence::{BREACH, BootStats, Evidence};
 use super::failure::Failure;
-use super::game_gates::{GameAssessment, GameGates, Witness};
+use super::games::{GameAssessment, GameFacts, Witness};
 use super::participant::{Participant, Stage, at_stage, is_served, tolerates_silence};
 use super::restarts::{Exposure, Restarts};
 use super::silence::{self, Silence};
@@ -40,7 +40,7 @@ pub(crate) struct Roster {
     pub(crate) self_reported: BTreeMap<NodeId, bool>,
     restarts: Restarts,
     pub(crate) silence: Silence,
-    pub(crate) games: GameGates,
+    pub(crate) games: GameFacts,
     pub(crate) requests: RequestGate,
     pub(crate) uptime: UptimeGate,
     pub(crate) nodes: Vec<Participant>,
@@ -66,7 +66,7 @@ impl Roster {
             self_reported: BTreeMap::new(),
             restarts: Restarts::default(),
             silence: Silence::default(),
-            games: GameGates::default(),
+            games: GameFacts::default(),
             requests: RequestGate::default(),
             uptime: UptimeGate::default(),
             nodes: Vec::new(),

@@ -16,7 +16,7 @@ use cairn_games::Hold;
 use cairn_types::text::name_list;
 
 use crate::rollout::facts::StepFacts;
-use crate::rollout::facts::game_gates::is_few;
+use crate::rollout::facts::games::is_few;
 use crate::rollout::facts::participant::{Participant, Stage, canaries_count};
 use crate::rollout::verdict::{Verdict, Wait};
 

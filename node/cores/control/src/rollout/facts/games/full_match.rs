@@ -10,7 +10,7 @@ use cairn_games::Lengths;
 use cairn_gossip::Time;
 use cairn_types::duration::show;
 
-use super::view::BootId;
+use crate::rollout::facts::view::BootId;
 
 /// The share of the median match that counts as a full one. More than half of all matches reach it.
 const FULL_PERCENT: u64 = 90;
@@ -18,7 +18,7 @@ const FULL_PERCENT: u64 = 90;
 const BOOTS_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
-pub(crate) struct FullMatch {
+pub(super) struct FullMatch {
     /// The median and the number of each boot's matches on the baseline.
     usual: BTreeMap<BootId, (u64, u8)>,
     /// The longest run of any canary, which may be that of a lobby or an idle server.
@@ -36,7 +36,7 @@ pub(crate) struct FullMatch {
 
 impl FullMatch {
     /// `has_ending`: the node is a canary on which a server has ended.
-    pub(crate) fn record(&mut self, id: BootId, lengths: Lengths, has_ending: bool) {
+    pub(super) fn record(&mut self, id: BootId, lengths: Lengths, has_ending: bool) {
         let Lengths { usual_ms, usual_count, longest_ms } = lengths;
         if usual_count > 0 && (self.usual.len() < BOOTS_MAX || self.usual.contains_key(&id)) {
             self.usual.insert(id, (usual_ms, usual_count));
@@ -51,7 +51,7 @@ impl FullMatch {
     }
 
     /// Returns whether the `bake` time has endings that may have been taken for matches.
-    pub(crate) fn is_needed(
+    pub(super) fn is_needed(
         &mut self,
         exits: u64,
         is_routine: bool,
@@ -68,7 +68,7 @@ impl FullMatch {
 
     /// Describes what is missing, unless a run has lasted for a full match, or for a shorter `bake` time.
     /// `mean_ms` is the usual length while no node has reported one.
-    pub(crate) fn wait(&self, bake: Duration, mean_ms: Option<u64>) -> Option<String> {
+    pub(super) fn wait(&self, bake: Duration, mean_ms: Option<u64>) -> Option<String> {
         let own = self.own.map(|one| (one.longest_ms, one.usual_ms));
         let pooled = self.match_ms.and_then(|ms| Some((ms, self.median_ms().or(mean_ms)?)));
         let bake_ms = bake.as_millis() as u64;
@@ -76,8 +76,10 @@ impl FullMatch {
             let full_ms = usual_ms.saturating_mul(FULL_PERCENT) / 100;
             if full_ms < bake_ms { match_ms >= full_ms } else { self.longest_ms >= bake_ms }
         };
-        let (_, usual_ms) =
-            own.or(pooled).filter(|_| !own.into_iter().chain(pooled).any(is_full))?;
+        if own.into_iter().chain(pooled).any(is_full) {
+            return None;
+        }
+        let (_, usual_ms) = own.or(pooled)?;
         let usual = show(Duration::from_millis(usual_ms));
         Some(format!("waiting for a full match: those on the baseline last about {usual}"))
     }
