@@ -6,9 +6,10 @@ use std::time::Duration;
 
 /// The period of [`crate::Control::poll`] outside rollouts. A node at rest polls only at the replica's ticks.
 pub(crate) const IDLE_PERIOD: Duration = Duration::from_secs(1);
-/// The period during a rollout: a bad version must not wait long for its gates.
+/// The period during a rollout: a bad version must not wait long for its gates. The value is a guess.
 pub(crate) const ROLLOUT_PERIOD: Duration = Duration::from_millis(200);
-/// The period while a node waits for its games before it confirms a step or a change.
+/// The period while a node waits for its games before it confirms a step or a change. Each step waits for it, so it
+/// is a few frames of a game. The value is a guess.
 pub(crate) const CONFIRMING_PERIOD: Duration = Duration::from_millis(50);
 /// The period while the node joins: reports arrive within milliseconds.
 pub(crate) const JOINING_PERIOD: Duration = Duration::from_millis(50);
@@ -22,6 +23,8 @@ pub(crate) const RUNS_SAVE_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const DOWNLOAD_INTERVAL: Duration = Duration::from_secs(3);
 /// A download without a chunk for this long is not making progress.
 pub(crate) const DOWNLOAD_STALL: Duration = Duration::from_secs(20);
+/// The shortest delay before a canary broadcasts a confirmation, which controllers get at once. A guess: the step has
+/// normally ended by then, which saves the broadcast.
 pub(crate) const CONFIRMATION_DELAY_MIN: Duration = Duration::from_secs(2);
 /// Time that a report gets to arrive by gossip, plus [`QUERY_GRACE_PER_NODE`] for each member.
 pub(crate) const QUERY_GRACE: Duration = Duration::from_millis(400);
@@ -75,56 +78,76 @@ pub(crate) const SUPPLY_BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// Default time that a step may spend not baking before it is stalled, as for Kubernetes Deployments.
 pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
-/// Maximum time that one observation adds. A suspended node has no data for the gap.
+/// Maximum time that one observation adds. A suspended node has no data for the gap. It is two [`IDLE_PERIOD`]s, so
+/// that a late poll loses no bake time.
 pub(crate) const OBSERVATION_MAX: Duration = Duration::from_secs(2);
-/// Time that a leader has to roll back a stalled step, before the stall is reported.
+/// Time that a leader has to roll back a stalled step, before the stall is reported. A guess, above
+/// [`ELECTION_GRACE`].
 pub(crate) const ROLLBACK_MARGIN: Duration = Duration::from_secs(30);
-/// Time for which a watcher waits beyond a deadline that can fail the step, because canaries are silent.
+/// Time for which a watcher waits beyond a deadline that can fail the step, because canaries are silent. A guess at
+/// the time that the leader's next observation, its write and the gossip take.
 pub(crate) const SILENCE_MARGIN: Duration = Duration::from_secs(5);
-/// Interval at which the leader checks confirmations. A check costs O(members), so it grows with the fleet.
+/// Interval at which the leader checks confirmations. Each step waits for it. A guess, below [`CONFIRMING_PERIOD`].
 pub(crate) const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(20);
+/// A check costs O(members), so above 100 members the interval grows with the fleet. The value is a guess.
 pub(crate) const CHECK_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
-/// Shorter waits for confirmation are normal, and are not reported.
+/// Shorter waits for confirmation are normal, and are not reported. It is the next whole second above
+/// [`PROGRESS_EXPECTED`] and [`CONFIRMATION_DELAY_MIN`] together.
 pub(crate) const OVERDUE_AFTER: Duration = Duration::from_secs(5);
-/// The time within which a healthy game reports progress.
+/// The time within which a healthy game reports progress. A canary polls at [`CONFIRMING_PERIOD`] for this long, so
+/// the value, a guess, affects only how soon it confirms.
 pub(crate) const PROGRESS_EXPECTED: Duration = Duration::from_secs(2);
-/// A lost canary is not replaced while a node is likely to join the step within this time.
+/// A lost canary is not replaced while a node is likely to join the step within this time. A guess: longer delays the
+/// step, and shorter replaces more canaries, which raises its share for good.
 pub(crate) const TURNOVER_PERIOD: Duration = Duration::from_secs(60);
-/// The longest wait for other nodes' error rates before a canary is compared without them.
+/// The longest wait for other nodes' error rates before a canary is compared without them. A guess: reports normally
+/// arrive within a second or two, and one silent node must not shield a bad version.
 pub(crate) const BASELINE_WAIT: Duration = Duration::from_secs(5);
-/// A shorter record counts as this long, so that one ending just before activation shows no high rate.
+/// A shorter record of the baseline during a rollout counts as this long, so that one ending just before activation
+/// shows no high rate. The value is a guess.
 pub(crate) const CONCURRENT_MS_MIN: u64 = 30_000;
-/// The time by which reports may overtake each other.
+/// The time by which reports may overtake each other. A guess: above the usual delay of gossip, and below the time
+/// that a pod takes to start and crash.
 pub(crate) const REPORT_SKEW: Duration = Duration::from_secs(1);
-/// Delay before a follower reapplies a superseded break-glass rollback that the leader may have missed.
+/// Delay before a follower reapplies a superseded break-glass rollback that the leader may have missed. A guess at
+/// the time in which the leader's own write would have arrived.
 pub(crate) const FOLLOWER_DELAY_MIN: Duration = Duration::from_secs(2);
-/// Jitter range of that delay. All followers would write the same directive, so one write is enough.
+/// Jitter range of that delay. All followers would write the same directive, so one write is enough. A guess: much
+/// longer than a write, and the rollback still returns within 10 s.
 pub(crate) const FOLLOWER_DELAY_SPREAD: Duration = Duration::from_secs(8);
 
 // Silent members.
 
-/// The silence after which a lost canary counts as failed.
+/// The silence after which a lost canary counts as failed. A guess: it outlasts a partition of a minute and its
+/// detection, and is well below [`PROGRESS_DEADLINE`]. Longer leaves a version that kills hosts on its canaries for
+/// longer.
 pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(120);
-/// The time from a loss until the member is declared down.
+/// The time from a loss until the member is declared down. With gossip's defaults, that is a probe period of 2 s, its
+/// timeout of 0.8 s, and 7 s of suspicion.
 pub(crate) const DETECTION_TIME: Duration = Duration::from_secs(10);
-/// The gap between observations after which peers may have given up on this node.
+/// The gap between observations after which peers may have given up on this node. It is half of [`DETECTION_TIME`],
+/// and well above a late poll.
 pub(crate) const SUSPENSION_MIN: Duration = Duration::from_secs(5);
-/// The time within which all losses of one suspension are detected.
+/// The time within which all losses of one suspension are detected. A guess: several times [`DETECTION_TIME`], and
+/// half of [`SILENCE_MAX`], so that they are excused before they count as failed.
 pub(crate) const DETECTION_MAX: Duration = Duration::from_secs(60);
-/// The time after a return within which a canary's report of a freeze arrives.
+/// The time after a return within which a canary's report of a freeze arrives. A generous guess: the canary holds
+/// nothing meanwhile.
 pub(crate) const REPORT_MAX: Duration = Duration::from_secs(30);
-/// The time from a member's arrival until its first report is observed.
+/// The time from a member's arrival until its first report is observed. A guess of three [`IDLE_PERIOD`]s.
 pub(crate) const JOIN_TIME: Duration = Duration::from_secs(3);
-/// The time within which the sidecars of one partition join after it has ended.
+/// The time within which the sidecars of one partition join after it has ended. A guess, equal to [`FLEET_WAIT`]:
+/// later joins are another outage, which excuses nothing.
 pub(crate) const REJOIN_MAX: Duration = Duration::from_secs(20);
-/// Interval between the checks of a silent canary.
+/// Interval between the checks of a silent canary. A guess, equal to gossip's probe period.
 pub(crate) const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-/// Interval between the dials to a member that has a missed host's address.
+/// Interval between the dials to a member that has a missed host's address. The value is a guess.
 pub(crate) const IDENTITY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// After a timeout, refusals count only once they have lasted this long. The agent may have stopped gracefully
-/// during a partition, and that news needs time.
+/// After a timeout, refusals count only once they have lasted this long. The agent may have stopped gracefully during
+/// a partition, and that news needs time. A guess, equal to [`REJOIN_MAX`].
 pub(crate) const NEWS_DELAY: Duration = Duration::from_secs(20);
-/// The longest time for which a lost node still counts as live beside its successor.
+/// The longest time for which a lost node still counts as live beside its successor. A guess of three times
+/// [`DETECTION_TIME`].
 pub(crate) const OVERLAP_MAX: Duration = Duration::from_secs(30);
 
 // Findings.

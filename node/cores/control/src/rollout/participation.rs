@@ -20,7 +20,8 @@ use crate::host::Host;
 use crate::report::{LEVEL_GAMES, Participation, report_interval};
 use crate::timing::PROGRESS_EXPECTED;
 
-/// A canary with fewer evaluations on the baseline is compared with the other nodes instead.
+/// A canary with fewer evaluations on the baseline is compared with the other nodes instead. A guess: a sample of
+/// this size resolves an error rate of 0.1%.
 const OWN_BASELINE_MIN: u64 = 1_000;
 
 pub(crate) struct GateContext<'a> {
@@ -113,6 +114,7 @@ impl Gatekeeper {
                 baseline: host.requests(channel, rollout.baseline.digest),
             };
             let sample = host.error_rates(channel).of(rollout.baseline.digest);
+            // Reporting only at each doubling makes a stable node report less and less often.
             if sample.attempts() > part.reported.baseline_errors.attempts().saturating_mul(2) {
                 part.reported.baseline_errors = sample;
             }
@@ -232,6 +234,7 @@ impl LocalState {
             (reported.canary, reported.baseline) = (self.canary, self.baseline);
         }
         let (new, old) = (games.lengths.longest_ms, self.reported_lengths.longest_ms);
+        // The steps are guesses. A sixteenth is less than the tenth by which a full match may fall short.
         let has_grown = new >= old + (old / 16).max(1_000);
         if is_urgent || (is_due && (is_outdated || has_grown)) {
             self.reported_lengths = games.lengths;

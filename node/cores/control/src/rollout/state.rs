@@ -208,6 +208,7 @@ impl RolloutState {
             recent_joins: recent
                 .filter(|one| !one.no_games && one.channel(&directive.channel).is_some())
                 .count(),
+            // A quarter is a guess. It leaves a replacement most of the deadline to start.
             may_wait: self.step.waited < deadline(rollout) / 4,
             is_suspect: self.roster.has_incident && !self.roster.games.is_routine,
         };

@@ -22,8 +22,8 @@ use crate::timing::{
     CHECK_INTERVAL_MIN, CHECK_INTERVAL_PER_MEMBER, ROLLBACK_MARGIN, SILENCE_MARGIN,
 };
 
-/// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and
-/// the coordinator.
+/// Maximum number of failures that a report relays. A new leader learns of further ones from the canaries and the
+/// coordinator. The value is a guess that keeps the report small.
 const RELAYED_MAX: usize = 64;
 
 /// The running rollouts of all channels, served here or not.

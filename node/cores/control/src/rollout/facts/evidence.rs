@@ -17,13 +17,17 @@ use super::view::BootId;
 use crate::report::{Participation, Report, take_or_default};
 use crate::rollout::Identity;
 
+/// The first byte of the stored record. Earlier releases reject any other, so new fields are appended instead.
 const FORMAT: u8 = 1;
-/// Maximum number of boots to store, and to keep for departed nodes. Node ids are random, so the kept boots
-/// are a fair sample; only evaluations are undercounted.
+/// Maximum number of boots to store, and to keep for departed nodes. Node ids are random, so the kept boots are a
+/// fair sample; only evaluations are undercounted. The value is a guess that keeps the record well below etcd's limit
+/// of 1.5 MiB.
 const BOOTS_MAX: usize = 4_096;
-/// Maximum number of failures that are stored.
+/// Maximum number of failures that are stored. A guess: far more than a step usually tolerates, and small enough for
+/// one record in etcd.
 const FAILURES_MAX: usize = 1_024;
-/// Maximum number of withdrawn versions that a channel remembers. The oldest is forgotten.
+/// Maximum number of withdrawn versions that a channel remembers. The oldest is forgotten. A guess: a rerun normally
+/// follows its first attempt directly.
 const WITHDRAWN_MAX: usize = 8;
 
 /// The key of a metric gate's breach among the failures, so that it is stored and relayed like them. No node has

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 
-/// Maximum length of a measurement's error. The rest is cut off.
+/// Maximum length of a measurement's error. The rest is cut off. A guess: a few lines of a command's output, which
+/// the leader's report carries to every node.
 const ERROR_CHARS_MAX: usize = 360;
 
 /// The thresholds and the schedule of a gate. A value that equals a threshold passes.

@@ -12,9 +12,10 @@ use cairn_types::duration::show;
 
 use crate::rollout::facts::view::BootId;
 
-/// The share of the median match that counts as a full one. More than half of all matches reach it.
+/// The share of the median match that counts as a full one. More than half of all matches reach it. The value is a
+/// guess: higher waits longer for a healthy version, and lower misses more late crashes.
 const FULL_PERCENT: u64 = 90;
-/// Maximum number of boots in the sample of the baseline.
+/// Maximum number of boots in the sample of the baseline. Further ones are left out. A guess, and ample for a median.
 const BOOTS_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]

@@ -13,8 +13,8 @@ use super::witness::Witness;
 use crate::rollout::facts::failure::Failure;
 use crate::timing::REPORT_SKEW;
 
-/// Maximum number of replacements that one step remembers. Further ones are not named as failed. The value is that
-/// of the failures which the leader stores.
+/// Maximum number of replacements that one step remembers. Further ones are not named as failed. The leader stores no
+/// more failures than this either.
 const DEPARTED_MAX: usize = 1_024;
 /// A canary outlives the streak after this multiple of its mean run. The value is a guess.
 const OUTLIVING_RATIO: u32 = 2;

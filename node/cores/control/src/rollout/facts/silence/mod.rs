@@ -24,8 +24,8 @@ use crate::fleet::Member;
 use crate::report::{Participation, Report};
 use crate::timing::{DETECTION_TIME, REPORT_MAX, SILENCE_MAX};
 
-/// Maximum number of lost canaries that are remembered. Those hold or fail the step, so further ones are ignored.
-/// The value is that of the boots which the leader stores.
+/// Maximum number of lost canaries that are remembered. Those hold or fail the step, so further ones are ignored. The
+/// value is a guess.
 const LOST_MAX: usize = 4_096;
 /// A step leaves out one drained canary among this many, and at least one. The value is a guess: more losses than
 /// that may be a version that takes its hosts down between matches.
