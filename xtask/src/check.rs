@@ -115,7 +115,7 @@ mod tests {
         for (file, expected) in [
             ("node/cores/games/src/lib.rs", "sim fleet languages chaos rustdoc"),
             (
-                "node/cores/control/src/rollout/gates.rs",
+                "node/cores/control/src/rollout/gates/mod.rs",
                 "sim fleet kubernetes upgrade chaos rustdoc",
             ),
             ("tests/tests/it/files/nginx.rs", "fleet kubernetes rustdoc"),
