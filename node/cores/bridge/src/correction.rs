@@ -11,7 +11,7 @@ use cairn_types::channels::{Channel, Step};
 use super::is_manual;
 use super::ledger::{Ledger, up_to};
 
-/// What one bridge process has watched of an object's generations and Helm revisions.
+/// An object's generations and Helm revisions, as one bridge process has watched them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Trail {
     now: Sighting,

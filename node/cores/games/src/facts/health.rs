@@ -1,4 +1,4 @@
-//! What a node reports on its games at any time: their history, their faults, and how its pod ended.
+//! A node's current report on its games: their history, their faults, and how its pod ended.
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};

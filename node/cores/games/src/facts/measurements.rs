@@ -1,4 +1,4 @@
-//! What a node has measured during a rollout, on the new version and on the baseline.
+//! A node's measurements during a rollout, on the new version and on the baseline.
 
 use cairn_types::error_rate::ErrorSample;
 use cairn_types::liveness::{Lag, Liveness, Server};

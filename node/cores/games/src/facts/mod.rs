@@ -1,4 +1,4 @@
-//! What each node finds out about its own games, and reports.
+//! The facts that each node collects and reports about its own games.
 //!
 //! **Asks:** what happened on this node? Nothing here compares it with another node.
 //!

@@ -1,4 +1,4 @@
-//! What a controller concludes from the facts of all nodes.
+//! A controller's conclusions from the facts of all nodes.
 //!
 //! **Asks:** is the version worse than its baseline, and is there enough evidence to say?
 //!

@@ -50,7 +50,7 @@ impl Status {
     }
 }
 
-/// What has happened in a slot since the previous snapshot. A run may begin and end between two of them.
+/// The change of a slot since the previous snapshot. A run may begin and end between two of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Change {
     /// The same run has the same status.

@@ -1,4 +1,4 @@
-//! What is normal for the servers in one observation, and so which of a node's holds count.
+//! The servers' normal behaviour in one observation, which decides which of a node's holds count.
 
 use std::collections::{BTreeMap, BTreeSet};
 
