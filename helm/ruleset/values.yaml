@@ -14,6 +14,7 @@ bake: 5m
 # Advance only on `cairn rollout promote`.
 manual: false
 # Failing nodes tolerated before an automatic rollback: a count, or a percentage of the step's nodes. Default: 0.
+# Set it in a larger fleet: one full disk or lost host would stop the rollout, and Helm never repeats it.
 maxFailing: ""
 # Fail a node whose evaluation error rate rises by more than this. Default: 1%.
 maxRefused: ""

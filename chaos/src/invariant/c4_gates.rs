@@ -114,12 +114,18 @@ impl<'a> PassedStep<'a> {
         let planned = self.first.directive.rollout.as_ref()?;
         self.timeline.at(self.at)?.nodes.iter().find_map(|node| {
             let is_required = node.is_canary(&self.directive.channel, planned)
+                && !self.is_unwritable(node)
                 && self.failures().all(|failure| failure.node != node.id)
                 && self.timeline.is_reachable(self.leader, node.process, self.first.at, self.at);
             let served = self.served_duration(|other| other.id == node.id, |_| Duration::ZERO);
             (is_required && served < self.bake())
                 .then(|| format!("{} served it for {served:?} of {:?}", node.name, self.bake()))
         })
+    }
+
+    /// Returns whether a full disk keeps a node from serving the version. Such canaries count against the failure limit.
+    fn is_unwritable(&self, node: &NodeState) -> bool {
+        node.is_disk_full && !node.serves(&self.directive.channel, &self.directive.target.digest)
     }
 
     /// Checks that the canaries' games evaluated as often during the step as the plan requires.
@@ -198,8 +204,11 @@ impl<'a> PassedStep<'a> {
                         .is_some()
                 })
         };
-        let failed: BTreeSet<NodeId> =
-            self.failures().filter(was_reported).map(|one| one.node).collect();
+        let unwritable = self.timeline.at(self.at)?.nodes.iter().filter(|node| {
+            node.is_canary(&self.directive.channel, self.rollout) && self.is_unwritable(node)
+        });
+        let failed = self.failures().filter(was_reported).map(|one| one.node);
+        let failed: BTreeSet<NodeId> = failed.chain(unwritable.map(|node| node.id)).collect();
         // A percentage refers to the step's nodes, among which the leader still counts those that failed or died.
         let recent = self.timeline.during(before(self.first.at, DETECTION_LATENCY), self.at);
         let nodes = recent.iter().flat_map(|fleet| &fleet.nodes);

@@ -65,6 +65,7 @@ pub struct NodeState {
     pub side: u8,
     /// The state of the disk. It counts as stalled from its last completed write.
     pub disk: Pace,
+    pub is_disk_full: bool,
     /// The fleet id on disk.
     pub fleet: Option<FleetId>,
     /// Whether a coordinator is configured: etcd, or an embedded one.

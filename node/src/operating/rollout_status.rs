@@ -102,6 +102,9 @@ struct Completed {
     down: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     stopped: Vec<String>,
+    /// Nodes that cannot store the version, within `--max-failing`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unwritable: Vec<String>,
     /// The channel has matches, and none has tried the version.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     no_match_played: bool,
@@ -133,6 +136,7 @@ pub(super) async fn follow(
                     channel: current,
                     down: missed.down,
                     stopped: missed.stopped,
+                    unwritable: missed.unwritable,
                     no_match_played,
                 })?,
                 Format::Table => {

@@ -102,6 +102,9 @@ pub(super) struct Missed {
     /// Those whose agents have stopped while their games ran.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) stopped: Vec<String>,
+    /// Those that cannot store the version, within a staged rollout's `--max-failing`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unwritable: Vec<String>,
 }
 
 impl Missed {
@@ -111,7 +114,9 @@ impl Missed {
 
     /// Returns the end of a command's result line, which names them.
     pub(super) fn suffix(&self) -> String {
-        suffix("DOWN, to catch up later", &self.down) + &stopped_suffix(&self.stopped)
+        suffix("DOWN, to catch up later", &self.down)
+            + &stopped_suffix(&self.stopped)
+            + &suffix("CANNOT STORE it, to catch up once the disk is repaired", &self.unwritable)
     }
 }
 
@@ -192,8 +197,8 @@ impl Wait {
         self.report(&Report { durable, ..report })
     }
 
-    /// Waits for the nodes after a staged rollout, and returns those that it has missed. Rejections within
-    /// `--max-failing` only cause a warning.
+    /// Waits for the nodes after a staged rollout, and returns those that it has missed. Rejections and full
+    /// disks within `--max-failing` only cause a warning.
     pub(super) async fn completed(
         self,
         goal: &Goal,
@@ -228,9 +233,11 @@ impl Wait {
             }
             let rejected =
                 tally.nodes.iter().filter(|one| matches!(one.state, State::Rejected(_))).count();
-            if rejected > plan.map_or(0, |plan| plan.failing_allowed(tally.nodes.len())) {
+            let allowed = plan.map_or(0, |plan| plan.failing_allowed(tally.nodes.len()));
+            if rejected > allowed {
                 goal.check(&status, &current)?;
             }
+            let unwritable = tally.excuse_unwritable(allowed);
             let active = || tally.nodes.iter().filter(|one| one.state == State::Active);
             for one in active() {
                 done.entry(one.node.clone()).or_insert_with(|| {
@@ -268,7 +275,7 @@ impl Wait {
                     in_step: tally.is_partial,
                     took_ms: elapsed_ms,
                     per_node: done.into_values().collect(),
-                    missed: Missed { down: tally.down, stopped: tally.stopped },
+                    missed: Missed { down: tally.down, stopped: tally.stopped, unwritable },
                     pins: tally.pins,
                     durable: None,
                 });
@@ -280,7 +287,7 @@ impl Wait {
                 let message = format!(
                     "{version} is active on {} of {} nodes after {}; behind: {}{}",
                     tally.active_count(),
-                    tally.nodes.len() + tally.down.len() + tally.stopped.len(),
+                    tally.nodes.len() + tally.down.len() + tally.stopped.len() + unwritable.len(),
                     duration::show(elapsed),
                     sanitize(&pending.join(", ")),
                     stopped_suffix(&tally.stopped)

@@ -316,6 +316,7 @@ fn initial_truth(machine: &Machine, process: ProcessId, id: NodeId, name: String
         has_games: machine.has_games,
         side: 0,
         disk: Default::default(),
+        is_disk_full: false,
         fleet: None,
         is_controller: machine.is_controller,
         has_bridge: false,

@@ -470,6 +470,35 @@ fn a_rollback_that_an_earlier_bridge_has_recorded_releases_its_version_again() {
 }
 
 #[test]
+fn a_full_disk_within_max_failing_is_named_and_does_not_delay_ready() {
+    let mut incident = Incident::after([1]);
+    let reason = |incident: &Incident, full_count: usize| {
+        let (current, mut fleet) = (incident.current(), status(""));
+        fleet.members[0].channels = vec![(&fleet.channels[0]).into()];
+        fleet.members[0].channels[0].active_generation = 0;
+        fleet.members[0].state = cairn_types::status::MemberState::DiskFull;
+        fleet.members = vec![fleet.members[0].clone(); full_count];
+        let own = &mut fleet.channels[0];
+        (own.generation, own.active_generation) = (current.generation, current.generation);
+        own.active_digest = current.digest;
+        let version = current.version.clone().unwrap();
+        let report = report((&current, &incident.history), &fleet, &version);
+        assert!(report.message.contains("two") && report.message.contains("disk"), "{report:?}");
+        report.reason
+    };
+    let mut tolerant = strategy();
+    tolerant.gates.failing_max = 1;
+    incident.apply(&Request { strategy: Some(Ok(tolerant)), ..staged(2) }, 2);
+    assert_eq!([1, 2].map(|count| reason(&incident, count)), ["InSteps", "Converging"]);
+    while incident.current().rollout.is_some() {
+        incident.leader_step(RolloutAction::Advance);
+    }
+    assert_eq!([1, 2].map(|count| reason(&incident, count)), ["Live", "Converging"]);
+    incident.apply(&request("3.0.0", 3), 3);
+    assert_eq!(reason(&incident, 1), "Converging", "an immediate release");
+}
+
+#[test]
 fn only_the_rollout_that_set_the_version_tolerates_failed_hosts() {
     let mut incident = Incident::after([1]);
     let reason = |incident: &Incident, failed_count: usize| {

@@ -45,7 +45,15 @@ pub fn report((current, history): (&Channel, &[Step]), status: &Status, requeste
     let has_failed = |node: &NodeProgress| matches!(node.state, State::Rejected(_));
     let rejected = tally.nodes.iter().filter(|node| has_failed(node)).count();
     // The leader also counts the canaries that it has lost.
-    let is_tolerated = rejected <= failing_allowed(current, history, all + tally.down.len());
+    let allowed = failing_allowed(current, history, all + tally.down.len());
+    let unwritable = tally.excuse_unwritable(allowed);
+    let unwritable = (!unwritable.is_empty()).then(|| {
+        format!(
+            "cannot store it on a full or broken disk, within maxFailing: {}",
+            name_list(&unwritable)
+        )
+    });
+    let is_tolerated = rejected <= allowed;
     // While the steps run, the leader may replace the canaries. Afterwards some node must serve the version.
     let is_tolerated = is_tolerated && (rejected < all || current.rollout.is_some());
     let tolerated = tally.nodes.extract_if(.., |node| is_tolerated && has_failed(node));
@@ -72,12 +80,16 @@ pub fn report((current, history): (&Channel, &[Step]), status: &Status, requeste
             (None, None, Some(rollout)) if !status.coordinator.moves_releases => {
                 Report::waiting("InSteps", format!("{}; {NO_CONTROLLER_KEY}", rollout.step_label()))
             }
-            (None, None, Some(rollout)) => Report::waiting("InSteps", rollout.step_label()),
+            (None, None, Some(rollout)) => {
+                let parts = [rollout.step_label()].into_iter().chain(unwritable);
+                Report::waiting("InSteps", Vec::from_iter(parts).join("; "))
+            }
             (None, None, None) => {
                 let mut parts =
                     vec![format!("{requested} is live, generation {}", goal.generation)];
                 let failed = (!tolerated.is_empty()).then(|| name_list(&tolerated));
                 parts.extend(failed.map(|names| format!("failed within maxFailing: {names}")));
+                parts.extend(unwritable);
                 let down = (!tally.down.is_empty()).then(|| name_list(&tally.down));
                 parts.extend(down.map(|down| format!("down, to catch up later: {down}")));
                 let stopped = (!tally.stopped.is_empty()).then(|| name_list(&tally.stopped));

@@ -205,15 +205,12 @@ fn fill(disk: &Path, agent: &Agent) -> PathBuf {
     filler
 }
 
-#[test]
-#[ignore = "needs root and unshare"]
-fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
-    let _slot = slot::take();
-    let home = tempfile::tempdir().unwrap();
-    let mut first = Agent::start(home.path(), &home.path().join("state"), cairn());
-    let other = home.path().join("other");
+/// Starts two agents that serve version 2, and fills the disk of the second. Also returns the filler file.
+fn pair_with_a_full_disk(home: &Path) -> (Agent, Agent, PathBuf) {
+    let mut first = Agent::start(home, &home.join("state"), cairn());
+    let other = home.join("other");
     fs::create_dir(&other).unwrap();
-    std::os::unix::fs::symlink(home.path().join("keys"), other.join("keys")).unwrap();
+    std::os::unix::fs::symlink(home.join("keys"), other.join("keys")).unwrap();
     let disk = other.join("disk");
     let ready = first.server.process.ready_file();
     let on_disk = on_small_disk(&disk).env("CAIRN_SEEDS", ready["gossip"].as_str().unwrap());
@@ -225,6 +222,33 @@ fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
     }
     let file = fill(&disk, &second);
     until(|| second.run("status --check").stdout.contains("this node has a FULL DISK"));
+    (first, second, file)
+}
+
+#[test]
+#[ignore = "needs root and unshare"]
+fn a_full_disk_holds_a_staged_rollout_only_beyond_max_failing() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let (first, mut second, file) = pair_with_a_full_disk(home.path());
+    first.publish(3).ok();
+    let staged = "rollout 3.0.0 --reason test --steps 100% --bake 1s --on-stall rollback --watch";
+
+    let held = first.run(&format!("{staged} --progress-deadline 5s")).exits(4).text();
+    assert!(held.contains("cannot store the version") && held.contains("inconclusive"), "{held}");
+
+    let passed = first.run(&format!("{staged} --max-failing 1")).ok().text();
+    assert!(passed.contains("CANNOT STORE it"), "{passed}");
+    fs::remove_file(file).unwrap();
+    second.server.process.line(|line| line.starts_with("activated") && line.contains("3.0.0"));
+}
+
+#[test]
+#[ignore = "needs root and unshare"]
+fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let (mut first, second, file) = pair_with_a_full_disk(home.path());
     let pays = || second.run(&["eval", "pay", "--context", "{\"level\":9}"]).ok().text();
     assert!(pays().contains("{\"coins\":18}"), "{}", pays());
 

@@ -50,7 +50,7 @@ pub(super) fn poll(
             let (status, view) = (node.status(), node.channel(channel)?);
             let report = bridge::report((&view, &[]), &status, &version);
             // An object that is ready except for tolerated hosts names them, and so does not claim what C1 checks.
-            let has_failures = report.nodes.is_some_and(|nodes| nodes.rejected > 0);
+            let has_failures = report.nodes.is_some_and(|nodes| nodes.active < nodes.all);
             if report.is_stalled || (report.is_settled() && has_failures) {
                 return Err(failure(&report));
             }

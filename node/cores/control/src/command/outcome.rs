@@ -6,6 +6,7 @@ use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Progress, StepState};
 use cairn_types::exit::Exit;
 use cairn_types::failure::{Failure, StepResult};
+use cairn_types::health::Code;
 use cairn_types::status::{
     FETCH_CODE, MemberChannel, MemberState, MemberStatus, NodeRollout, Pins, Rejection, Status,
     is_reload_fault, is_transient,
@@ -34,6 +35,8 @@ pub struct Goal {
 pub enum State {
     /// The node does not serve the version yet; the text describes its progress.
     Waiting(String),
+    /// The node's disk keeps it from serving the version, and it retries; the text describes its progress.
+    Unwritable(String),
     /// A busy server has postponed its reload, for this reason.
     Pending(String),
     /// The node serves the version.
@@ -80,7 +83,7 @@ impl Tally {
     pub fn pending(&self) -> Vec<String> {
         let nodes = self.nodes.iter().filter_map(|node| match &node.state {
             State::Active => None,
-            State::Waiting(at) => Some(format!("{} ({at})", node.name)),
+            State::Waiting(at) | State::Unwritable(at) => Some(format!("{} ({at})", node.name)),
             State::Pending(reason) => Some(format!("{} (pending: {reason})", node.name)),
             State::Rejected(rejection) => Some(format!("{} ({})", node.name, rejection.code)),
         });
@@ -88,6 +91,20 @@ impl Tally {
             .then(|| "no live node takes part in this step".to_owned());
         let joining = self.is_joining.then(|| "this agent is still discovering members".to_owned());
         nodes.chain(empty).chain(joining).chain(self.unreached.clone()).collect()
+    }
+
+    /// Removes and names the nodes that cannot store the version, if another node serves it, and if they fit within
+    /// the `allowed` failures of a staged rollout together with the nodes that rejected it.
+    pub fn excuse_unwritable(&mut self, allowed: usize) -> Vec<String> {
+        let failing = self
+            .nodes
+            .iter()
+            .filter(|node| matches!(node.state, State::Unwritable(_) | State::Rejected(_)));
+        if failing.count() > allowed || self.active_count() == 0 {
+            return Vec::new();
+        }
+        let excused = self.nodes.extract_if(.., |node| matches!(node.state, State::Unwritable(_)));
+        excused.map(|node| node.name).collect()
     }
 
     /// Call it when the command's timeout has ended. See [`absent_at_timeout`].
@@ -100,7 +117,10 @@ impl Tally {
 
     /// Describes the pending nodes, and the pinned games of the nodes that have the version.
     pub fn deferrals(&self) -> impl Iterator<Item = String> {
-        let nodes = self.nodes.iter().filter(|node| !matches!(node.state, State::Waiting(_)));
+        let nodes = self
+            .nodes
+            .iter()
+            .filter(|node| !matches!(node.state, State::Waiting(_) | State::Unwritable(_)));
         nodes.flat_map(|NodeProgress { name, state, .. }| {
             let pending = match state {
                 State::Pending(reason) => Some(format!("{name} is pending: {reason}")),
@@ -260,7 +280,11 @@ impl Goal {
             }
         };
         if let Some(own) = status.channels.iter().find(|own| own.channel == self.channel) {
-            let state = match self.state(&own.into()) {
+            let is_disk_full = status.findings.iter().any(|finding| {
+                finding.known_code() == Some(Code::DiskFull)
+                    && finding.node.as_ref() == Some(&status.name)
+            });
+            let state = match self.state(&own.into(), is_disk_full) {
                 State::Waiting(at) if own.rejected.is_none() => {
                     State::Waiting(format!("{at}, {}", own.progress.name()))
                 }
@@ -273,7 +297,9 @@ impl Goal {
         };
         for member in status.members.iter().filter(|member| member.alive) {
             let state = match channel_index(member) {
-                Some(index) => self.state(&member.channels[index]),
+                Some(index) => {
+                    self.state(&member.channels[index], member.state == MemberState::DiskFull)
+                }
                 None if member.channels_truncated => State::Waiting(
                     "cannot report all its channels until every agent is upgraded".to_owned(),
                 ),
@@ -304,21 +330,24 @@ impl Goal {
             && !rollout.included
     }
 
-    fn state(&self, served: &MemberChannel) -> State {
+    fn state(&self, served: &MemberChannel, is_disk_full: bool) -> State {
         let at = served.active_generation;
         // A fault at an earlier generation is irrelevant.
         let fault = served.rejected.as_ref().filter(|_| served.generation >= self.generation);
         if let Some(busy) = fault.filter(|fault| fault.is_pending()) {
             return State::Pending(busy.reason.clone());
         }
+        if let Some(fault) = fault.filter(|fault| fault.is_unwritten()) {
+            return State::Unwritable(format!("generation {at}, retrying: {}", fault.reason));
+        }
         if at >= self.generation && served.active_digest == Some(self.digest) {
-            if let Some(fault) = fault.filter(|fault| fault.is_unwritten()) {
-                return State::Waiting(format!("generation {at}, retrying: {}", fault.reason));
-            }
             let failed = served.rejected.clone().filter(|fault| is_reload_fault(&fault.code));
             return failed.map_or(State::Active, State::Rejected);
         }
         match fault {
+            _ if is_disk_full && fault.is_none_or(|fault| is_transient(&fault.code)) => {
+                State::Unwritable(format!("generation {at}, its disk is full or hung"))
+            }
             Some(fault) if fault.code == FETCH_CODE => {
                 State::Waiting(format!("generation {at}, not fetched yet: {}", fault.reason))
             }
@@ -423,8 +452,30 @@ mod tests {
             code: cairn_types::status::DISK_CODE.to_owned(),
             reason: "hung".to_owned(),
         });
-        let state = goal(false).state(&MemberChannel { rejected, ..served(3, 3, NEW) });
-        assert!(matches!(state, State::Waiting(_)), "{state:?}");
+        let state = goal(false).state(&MemberChannel { rejected, ..served(3, 3, NEW) }, false);
+        assert!(matches!(state, State::Unwritable(_)), "{state:?}");
+    }
+
+    #[test]
+    fn full_disks_are_excused_only_within_the_limit_and_beside_an_active_node() {
+        let node = |state, served| MemberStatus { alive: true, state, ..member(served) };
+        let full = || node(MemberState::DiskFull, served(3, 2, Digest([1; 32])));
+        let active = |state| node(state, served(3, 3, NEW));
+        let rejected = Some(Rejection { code: "stage.compile".to_owned(), reason: "r".to_owned() });
+        let rejecting =
+            node(MemberState::Rejecting, MemberChannel { rejected, ..served(3, 2, NEW) });
+        for (members, allowed, excused_count, pending_count) in [
+            (vec![active(MemberState::Up), full()], 1, 1, 0),
+            (vec![active(MemberState::Up), full()], 0, 0, 1),
+            (vec![active(MemberState::DiskFull)], 1, 0, 0),
+            (vec![full()], 1, 0, 1),
+            (vec![active(MemberState::Up), full(), rejecting], 1, 0, 2),
+            (vec![active(MemberState::Up), node(MemberState::Lagging, served(3, 2, NEW))], 1, 0, 1),
+        ] {
+            let mut tally = goal(false).tally(&Status { members, ..Status::default() });
+            let excused = tally.excuse_unwritable(allowed);
+            assert_eq!((excused.len(), tally.pending().len()), (excused_count, pending_count));
+        }
     }
 
     #[test]
@@ -455,7 +506,7 @@ mod tests {
     fn failed_reload_fails_goal_but_later_rejection_does_not() {
         let state = |code: &str| {
             let rejected = Some(Rejection { code: code.to_owned(), reason: "r".to_owned() });
-            goal(false).state(&MemberChannel { rejected, ..served(4, 3, NEW) })
+            goal(false).state(&MemberChannel { rejected, ..served(4, 3, NEW) }, false)
         };
         assert!(matches!(state("reload.timeout"), State::Rejected(_)));
         assert_eq!(state("stage.check"), State::Active);

@@ -113,6 +113,11 @@ pub(crate) fn disk_detail(is_hung: bool) -> &'static str {
     if is_hung { DISK_HUNG } else { DISK_FULL }
 }
 
+/// Returns the reason why a node cannot store a version.
+pub(crate) fn disk_cause(is_hung: bool) -> &'static str {
+    if is_hung { "its disk is hung" } else { "its disk is full" }
+}
+
 /// Returns a node's health from its report. `due` returns a channel's expected generation.
 fn node_health(
     report: &Report,

@@ -1,6 +1,7 @@
 //! One frame of a host or pod: its processes, the incident, and what its agent sees.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::probe::Probe;
@@ -303,6 +304,7 @@ fn fill_disk(fleet: &mut GameRollout, slot: usize) {
     fleet.cluster.world.nodes[slot].disk.is_full = true;
     if let Some(process) = &mut fleet.cluster.processes[slot] {
         process.host.is_disk_low = true;
+        Arc::make_mut(&mut process.truth).is_disk_full = true;
     }
     fleet.cluster.log(format!("the disk of {} is full", fleet.cluster.name(slot)));
 }

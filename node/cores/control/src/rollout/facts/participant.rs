@@ -43,6 +43,8 @@ pub(crate) enum Stage {
     Baseline,
     /// A canary that does not serve the version yet.
     Activating,
+    /// A canary whose disk keeps it from serving the version, with the cause. It retries, so that is no failure.
+    Unwritable(String),
     /// A canary with a busy server, which has postponed its reload.
     Pending,
     /// A canary whose games are all pinned to other versions.
@@ -68,6 +70,13 @@ impl Stage {
         }
     }
 
+    pub(crate) fn disk_fault(&self) -> Option<&str> {
+        match self {
+            Stage::Unwritable(cause) => Some(cause),
+            _ => None,
+        }
+    }
+
     pub(crate) fn is_harmed(&self) -> bool {
         matches!(self, Stage::Failed(cause) if cause.is_harm())
     }
@@ -89,6 +98,9 @@ impl From<&Participant> for Node {
             Stage::Baseline => ("outside", None),
             Stage::Unreported => ("silent", None),
             Stage::Activating => ("coming", None),
+            Stage::Unwritable(cause) => {
+                ("coming", Some(format!("it cannot store the version: {cause}")))
+            }
             Stage::Pending => ("pending", Stage::Pending.deferral().map(str::to_owned)),
             Stage::Pinned => ("pinned", Stage::Pinned.deferral().map(str::to_owned)),
             Stage::Active => ("active", participant.hold.clone().map(|(_, text)| text)),
@@ -125,7 +137,12 @@ pub(crate) fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participa
     nodes.iter().filter(|node| {
         matches!(
             node.stage,
-            Stage::Activating | Stage::Pending | Stage::Pinned | Stage::Active | Stage::Silent
+            Stage::Activating
+                | Stage::Unwritable(_)
+                | Stage::Pending
+                | Stage::Pinned
+                | Stage::Active
+                | Stage::Silent
         )
     })
 }
@@ -133,8 +150,9 @@ pub(crate) fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participa
 /// Returns whether most of the canaries that the step added are deferred. A large step always has some busy
 /// server, but must not pass on the canaries of earlier steps alone, unless it added none.
 pub(crate) fn is_mostly_deferred(nodes: &[Participant]) -> bool {
-    let has_new = canaries(nodes).any(|node| node.is_new);
-    let added = || canaries(nodes).filter(|node| node.is_new == has_new);
+    let able = || canaries(nodes).filter(|node| node.stage.disk_fault().is_none());
+    let has_new = able().any(|node| node.is_new);
+    let added = || able().filter(|node| node.is_new == has_new);
     added().filter(|node| node.stage.deferral().is_some()).count() * 2 > added().count()
 }
 
@@ -151,9 +169,18 @@ pub(crate) fn failed_count(nodes: &[Participant]) -> usize {
 
 /// Returns whether the other canaries could pass the step even if all silent ones have failed.
 pub(crate) fn tolerates_silence(rollout: &Rollout, nodes: &[Participant]) -> bool {
+    tolerates(rollout, nodes, at_stage(nodes, &Stage::Silent).count())
+}
+
+/// Returns whether the other canaries can pass the step without those that cannot store the version.
+pub(crate) fn tolerates_disk_faults(rollout: &Rollout, nodes: &[Participant]) -> bool {
+    tolerates(rollout, nodes, nodes.iter().filter_map(|node| node.stage.disk_fault()).count())
+}
+
+/// Returns whether a canary is active, and `--max-failing` has room for `further` ones beside the failed and the lost.
+fn tolerates(rollout: &Rollout, nodes: &[Participant], further: usize) -> bool {
     let failed = failed_count(nodes);
-    let allowed = rollout.failing_allowed(canaries_count(nodes) + failed);
-    failed + at_stage(nodes, &Stage::Silent).count() <= allowed
+    failed + further <= rollout.failing_allowed(canaries_count(nodes) + failed)
         && at_stage(nodes, &Stage::Active).next().is_some()
 }
 

@@ -21,6 +21,7 @@ use super::silence::{self, Silence};
 use super::view::{BootId, View};
 use crate::defects::Defects;
 use crate::fleet::Member;
+use crate::fleet::members::disk_cause;
 use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
 use crate::rollout::Identity;
 use crate::timing::BASELINE_WAIT;
@@ -534,13 +535,17 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
     let active = (served.active_generation, served.active_digest);
     let is_pinned = directive.rollout.as_ref().is_some_and(|one| !one.limits.ignores_games)
         && report.deviations.iter().any(|one| one.is_pinned_canary && one.channel == part.channel);
+    let unwritten = served.rejected.as_ref().filter(|fault| fault.is_unwritten());
     match part.included {
         false => Stage::Baseline,
-        true if served.rejected.as_ref().is_some_and(Rejection::is_unwritten) => Stage::Activating,
+        true if let Some(fault) = unwritten => Stage::Unwritable(fault.reason.clone()),
         true if part.servers.is_partly_reloaded => Stage::Active,
         true if served.rejected.as_ref().is_some_and(Rejection::is_pending) => Stage::Pending,
         true if active != (directive.generation, Some(directive.target.digest)) => {
-            Stage::Activating
+            match report.disk_full {
+                true => Stage::Unwritable(disk_cause(report.disk_hung).to_owned()),
+                false => Stage::Activating,
+            }
         }
         true if is_pinned => Stage::Pinned,
         true => Stage::Active,
@@ -589,7 +594,10 @@ mod tests {
         };
         for is_partly_reloaded in [false, true] {
             assert_eq!(stage_with(None, is_partly_reloaded), Stage::Active);
-            assert_eq!(stage_with(Some(DISK_CODE), is_partly_reloaded), Stage::Activating);
+            assert_eq!(
+                stage_with(Some(DISK_CODE), is_partly_reloaded),
+                Stage::Unwritable("full".into())
+            );
         }
     }
 }

@@ -5,6 +5,9 @@
 //! **Holds** while the rollout is paused or the channel frozen; while a canary is silent or not active yet, or a node
 //! has not reported; while most of the step's new canaries are pending or pinned; and while no canary has a server up.
 //!
+//! A canary that cannot store the version, as on a full disk, is named. It holds nothing while another canary is active,
+//! and the allowance has room for it beside the failed and absent ones. Otherwise it holds the step. It never fails.
+//!
 //! **Quarantines** if a metric gate is breached, or if harm alone exceeds the allowance. A canary is harmed if:
 //!
 //! - it rejects the version, fails a reload, or exceeds the limit on evaluation errors or latency;
@@ -28,7 +31,7 @@ use crate::rollout::facts::evidence::BREACH;
 use crate::rollout::facts::failure::Failure;
 use crate::rollout::facts::participant::{
     Health, Participant, Stage, at_stage, canaries_count, failed_count, is_mostly_deferred,
-    is_served,
+    is_served, tolerates_disk_faults,
 };
 use crate::rollout::facts::roster::Roster;
 use crate::rollout::verdict::{Ending, Verdict, Wait};
@@ -80,7 +83,7 @@ pub(crate) fn assess(
 ) -> (Health, String) {
     let explain = |reasons: &[&str]| {
         let reasons = reasons.iter().map(|reason| (*reason).to_owned());
-        reasons.chain(deferrals(nodes)).collect::<Vec<_>>().join("; ")
+        reasons.chain(disk_faults(nodes)).chain(deferrals(nodes)).collect::<Vec<_>>().join("; ")
     };
     let waiting = |reason: &str| (Health::Waiting, explain(&[reason]));
     let failure = |node: &Participant| Some(format!("{}: {}", node.name, node.stage.failure()?));
@@ -111,6 +114,11 @@ pub(crate) fn assess(
             return waiting(&format!("{problem} {}", name_list(&late)));
         }
     }
+    if nodes.iter().any(|node| node.stage.disk_fault().is_some())
+        && !tolerates_disk_faults(rollout, nodes)
+    {
+        return (Health::Waiting, explain(&[]));
+    }
     let tolerated = match failures.len() {
         0 => String::new(),
         count => format!(", {count} failed within the limit"),
@@ -127,6 +135,18 @@ pub(crate) fn assess(
             explain(&[&format!("{active} of {included} nodes are active{tolerated}")]),
         ),
     }
+}
+
+/// Names the canaries that cannot store the version, with the cause on the first of them.
+fn disk_faults(nodes: &[Participant]) -> Option<String> {
+    let faults =
+        nodes.iter().filter_map(|node| Some((node.name.as_str(), node.stage.disk_fault()?)));
+    let (names, causes): (Vec<&str>, Vec<&str>) = faults.unzip();
+    let (first, cause) = names.first().zip(causes.first())?;
+    Some(match names.len() {
+        1 => format!("{first} cannot store the version: {cause}"),
+        _ => format!("{} cannot store the version, {first}: {cause}", name_list(&names)),
+    })
 }
 
 /// Names the deferred canaries, by reason.
@@ -195,6 +215,29 @@ mod tests {
                 is_by_silence,
                 "{failing_max} {stages:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_full_disk_holds_a_step_unless_the_limit_has_room_and_never_fails_it() {
+        let full = || Stage::Unwritable("its disk is full".to_owned());
+        let lost = || Stage::Lost(Duration::from_secs(120));
+        for (failing_max, stages, health) in [
+            (0, &[Active, full()][..], Health::Waiting),
+            (1, &[Active, full()], Health::Healthy),
+            (1, &[Baseline, full()], Health::Waiting),
+            (1, &[Active, full(), full()], Health::Waiting),
+            (1, &[Active, full(), failed()], Health::Waiting),
+            (1, &[Active, full(), lost()], Health::Waiting),
+            (2, &[Active, full(), lost()], Health::Healthy),
+            (1, &[Active, full(), Activating], Health::Waiting),
+            (1, &[Active, full(), Pending, Pending], Health::Waiting),
+        ] {
+            let mut rollout = rollout(Step::BasisPoints(100));
+            rollout.gates.failing_max = failing_max;
+            let (assessed, reason) = assess(&rollout, false, &nodes(stages));
+            assert_eq!(assessed, health, "{failing_max} {stages:?}");
+            assert!(reason.contains("n1") && reason.contains("its disk is full"), "{reason}");
         }
     }
 
