@@ -5,8 +5,8 @@
 //!
 //! **Asks:** has one long-lived server stayed up on the version for a whole bake time?
 //!
-//! **Reads:** the [`Uptimes`] of the canaries and of the baseline. A program is long-lived while most of its servers on
-//! the baseline have been up for the bake time.
+//! **Reads:** the [`Uptimes`] of the canaries and of the baseline. A program is long-lived once most of its servers on
+//! the baseline have been up for the bake time. It stays so for the rollout, because a rolling update replaces those too.
 //!
 //! **Holds** a step while a canary runs such a program, until the answer has been yes once in the rollout. It fails
 //! nothing.
@@ -18,32 +18,37 @@ use crate::Uptimes;
 /// The state of the gate in one rollout. A server that has baked in one step also counts for the later ones.
 #[derive(Debug, Default)]
 pub struct UptimeGate {
+    long_lived: BTreeSet<String>,
     is_passed: bool,
     is_waiting: bool,
 }
 
 impl UptimeGate {
-    /// Takes the current servers of the canaries that run the version, and of the baseline.
+    /// Takes the current servers of the canaries that run the version, and of the baseline. `is_complete`: every node
+    /// has reported.
     pub fn observe<'a>(
         &mut self,
         canaries: impl Iterator<Item = &'a Uptimes>,
         baseline: impl Iterator<Item = &'a Uptimes>,
+        is_complete: bool,
     ) {
         let mut majorities = BTreeMap::<&String, i64>::new();
         for (name, count) in baseline.flat_map(|node| &node.0) {
             *majorities.entry(name).or_default() +=
                 i64::from(count.baked) * 2 - i64::from(count.up);
         }
-        // Canaries that only play matches must not wait for a lobby that runs elsewhere.
-        let lasting = BTreeSet::from_iter(
-            majorities.into_iter().filter(|(_, lead)| *lead > 0).map(|(name, _)| name),
-        );
+        majorities.retain(|_, lead| *lead > 0);
+        // The first few reports may all come from quiet hosts, so they are not remembered.
+        if is_complete {
+            self.long_lived.extend(majorities.keys().map(|name| (*name).clone()));
+        }
         self.is_waiting = false;
-        for (_, count) in
-            canaries.flat_map(|node| &node.0).filter(|(name, _)| lasting.contains(name))
-        {
-            self.is_waiting = true;
-            self.is_passed |= count.baked > 0;
+        // Canaries that only play matches must not wait for a lobby that runs elsewhere.
+        for (name, count) in canaries.flat_map(|node| &node.0) {
+            if majorities.contains_key(name) || self.long_lived.contains(name) {
+                self.is_waiting = true;
+                self.is_passed |= count.baked > 0;
+            }
         }
     }
 
@@ -88,9 +93,28 @@ mod tests {
         ] {
             let mut gate = UptimeGate::default();
             for canary in canary_states {
-                gate.observe([&node(canary)].into_iter(), [&node(baseline)].into_iter());
+                gate.observe([&node(canary)].into_iter(), [&node(baseline)].into_iter(), true);
             }
             assert_eq!(gate.is_waiting(), is_waiting, "{canary_states:?} beside {baseline}");
+        }
+    }
+
+    #[test]
+    fn a_program_stays_long_lived_through_a_rolling_update_once_every_node_has_reported() {
+        for (is_complete, canary, is_waiting) in [
+            (true, "zone=12", true),
+            (false, "zone=12", false),
+            (true, "arena=12", false),
+            (true, "zone=30", false),
+        ] {
+            let mut gate = UptimeGate::default();
+            gate.observe(
+                [&node("zone=1")].into_iter(),
+                [&node("zone=90")].into_iter(),
+                is_complete,
+            );
+            gate.observe([&node(canary)].into_iter(), [&node("zone=5")].into_iter(), true);
+            assert_eq!(gate.is_waiting(), is_waiting, "{is_complete} {canary}");
         }
     }
 }

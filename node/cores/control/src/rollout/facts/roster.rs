@@ -253,7 +253,8 @@ impl Roster {
             let reports = at_stage(&self.nodes, stage).filter_map(|one| view.report(&one.node));
             reports.filter_map(|report| Some(&report.rollout(&directive.channel)?.uptimes))
         };
-        self.uptime.observe(at(&Stage::Active), at(&Stage::Baseline));
+        let is_complete = at_stage(&self.nodes, &Stage::Unreported).next().is_none();
+        self.uptime.observe(at(&Stage::Active), at(&Stage::Baseline), is_complete);
     }
 
     /// Records the requests, and returns the canaries that fail by them. Only controllers get the counts in time.

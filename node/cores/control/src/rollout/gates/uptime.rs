@@ -1,11 +1,15 @@
 //! Has one long-lived server stayed up for a whole bake time? A server that is scaled in takes with it a crash that
 //! would have come a little later, so the time of successive ones must not add up.
 //!
-//! **Reads** the servers' uptimes by program. A program is long-lived if most of its servers on the baseline have
-//! been up for the bake time, and it is not declared as a match.
+//! **Reads** the servers' uptimes by program. A program is long-lived, for the rest of the rollout, once most of its
+//! servers on the baseline have been up for the bake time, unless it is declared as a match.
 //!
 //! **Holds** after the bake time, while a canary runs such a program and none of those servers has lasted that long.
-//! One is enough for the whole rollout. **Never fails** the step.
+//! One is enough for the whole rollout. So after a rolling update, the new servers need a whole bake time, in which
+//! a late crash shows. A worker that is recycled, which means replaced cleanly twice beside one agent, counts the
+//! time of all its runs. The gate on [matches](super::matches) holds the step if its exits are unlike the baseline's.
+//!
+//! **Never fails** the step.
 
 use crate::rollout::facts::StepFacts;
 use crate::rollout::verdict::{Verdict, Wait};

@@ -51,7 +51,8 @@ pub struct Observation {
     pub vacated: BTreeSet<u64>,
     pub servers: Servers,
     pub lengths: Lengths,
-    /// During a rollout, the program of each server that is up, and its time on the node's version.
+    /// During a rollout, the program of each server that is up, and its time on the node's version. On a canary, that
+    /// of a [recycled](Slot::recycled_uptime) server includes its earlier runs.
     pub uptimes: Vec<(String, Duration)>,
     pub adoption: Adoption,
     /// The error of a probe that fails this canary.
@@ -436,9 +437,15 @@ impl Monitor {
         let failed = judged().find(|slot| slot.server.has_failed);
         let quiet_for = with(Status::Up).map(|slot| slot.server.quiet_for).max();
         let up = self.slots.iter().filter(|slot| self.rollout.is_some() && slot.is_up());
+        let uptime = |slot: &Slot| {
+            let (program, own) = self.lengths.uptime(&slot.server, now);
+            // On the baseline, the sum would make recycled servers look long-lived.
+            let recycled = if is_canary { slot.recycled_uptime(now) } else { None };
+            (program, own.max(recycled.unwrap_or_default()))
+        };
         Observation {
             servers,
-            uptimes: up.map(|slot| self.lengths.uptime(&slot.server, now)).collect(),
+            uptimes: up.map(uptime).collect(),
             lengths: self.lengths.lengths(now),
             probe_error: failed.and_then(|slot| slot.server.error.clone()),
             quiet_for: with(Status::Starting)

@@ -16,6 +16,8 @@ const BLIPS_MAX: u64 = 2;
 /// So many replacements that fail to start are a crash loop, however short the usual runs are. It must exceed a few
 /// quick deploys, and is otherwise a guess.
 const FAILED_STARTS_MAX: u64 = 6;
+/// A server that is replaced cleanly so often within a step is recycled. A rolling update replaces each one once.
+const RECYCLED_MIN: u32 = 2;
 /// The replacements after which an opposite habit has taken over. The value is a guess.
 const PROMPTNESS_MAX: i8 = 8;
 /// A slot's record may be one long match, so it counts as that of so many servers. The value is a guess.
@@ -135,6 +137,8 @@ pub(crate) struct Slot {
     /// The start of the step, or the server's latest return.
     baking_since: Time,
     is_baking_again: bool,
+    /// The runs that have ended cleanly since `baking_since`.
+    recycled_count: u32,
     longest_run: Duration,
     /// The replacements that followed at once, less those that did not.
     promptness: i8,
@@ -273,6 +277,13 @@ impl Slot {
             _ => Role::Steady,
         };
         (self.baking_since, self.is_baking_again, self.is_added) = (now, false, false);
+        self.recycled_count = 0;
+    }
+
+    /// Returns the time that the runs of a recycled server, such as a worker with a limit on its requests, have been
+    /// up in this step together.
+    pub(crate) fn recycled_uptime(&self, now: Time) -> Option<Duration> {
+        (self.recycled_count >= RECYCLED_MIN).then(|| now.since(self.baking_since))
     }
 
     /// Returns whether a harmful version has left the server down, although it still exists. The leader decides
@@ -332,7 +343,7 @@ impl Slot {
             // An incident restarts the bake time, unless the server has just completed one. A crash after 20 s of
             // 30 s needs another 30 s, while one after 40 s holds the step only until the server is back.
             self.is_baking_again |= !is_baked;
-            self.baking_since = now;
+            (self.baking_since, self.recycled_count) = (now, 0);
         } else if matches!(self.status, Status::Hung | Status::Missing) {
             // It was down at the last snapshot, and the bake time counts only from its return.
             self.baking_since = now;
@@ -380,6 +391,8 @@ impl Slot {
             Change::Closed => {
                 self.record_run();
                 self.clean_count += u64::from(!self.server.is_probed);
+                self.recycled_count =
+                    self.recycled_count.saturating_add((!self.server.is_probed).into());
             }
             // The exit status is still to come.
             Change::Released => {}

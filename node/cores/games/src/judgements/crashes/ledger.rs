@@ -162,6 +162,18 @@ impl Ledger {
         usable.fold(counts_in(&self.earlier, version, program), |sum, counts| sum + *counts)
     }
 
+    /// Returns a program's runs on the `baseline`, on the nodes that have also run it on `version`.
+    pub(super) fn baseline_of_canaries(
+        &self,
+        version: Digest,
+        baseline: Digest,
+        program: &str,
+    ) -> Counts {
+        let all = self.nodes.values().map(|node| &node.runs);
+        let canaries = all.filter(|runs| runs.on(version).any(|(name, _)| name == program));
+        canaries.fold(Counts::default(), |sum, runs| sum + counts_in(runs, baseline, program))
+    }
+
     /// Returns the id, name and counts of each node on which runs of a program have ended.
     pub(super) fn counts(
         &self,

@@ -19,6 +19,8 @@ pub(super) struct Program {
     /// The totals at the last observation.
     pub(super) record: Record,
     pub(super) baseline: Counts,
+    /// The part of it on the hosts that are now canaries.
+    pub(super) own_baseline: Counts,
     /// The baseline at the first observation.
     baseline_before: Counts,
     /// The endings since then, without those of earlier attempts.
@@ -227,8 +229,12 @@ impl Program {
         let bake_ms = bake.as_millis() as u64;
         let keeps_exiting =
             self.early_exits.is_some_and(|(count, at)| count >= 2 && now.since(at) < bake);
-        match self.baseline.mean_ms() {
-            Some(mean_ms) if !self.baseline.is_long_lived() => {
+        // A busy host recycles its workers sooner than the rest of the fleet, on any version.
+        let is_busier = self.own_baseline.shows_matches()
+            && self.own_baseline.mean_ms() < self.baseline.mean_ms();
+        let baseline = if is_busier { self.own_baseline } else { self.baseline };
+        match baseline.mean_ms() {
+            Some(mean_ms) if !baseline.is_long_lived() => {
                 let full_ms = mean_ms / 4 * 3;
                 let is_full = longest_ms >= full_ms.min(bake_ms) || full_ms >= bake_ms && has_baked;
                 let usual = show(Duration::from_millis(mean_ms));

@@ -217,6 +217,19 @@ fn an_early_exit_with_0_waits_for_a_full_run_and_never_fails() {
 }
 
 #[test]
+fn a_canary_whose_runs_were_as_short_on_the_baseline_waits_for_no_longer_one() {
+    for (own_ms, expected) in [(3_000, "passes"), (20_000, "waits")] {
+        let mut runs = Runs::default();
+        let exits = CleanExits { unclosed: 3, ..CleanExits::default() };
+        runs.entry(OLD, "game").counts =
+            Counts { clean: 3, played: 3, played_ms: 3 * own_ms, exits, ..Counts::default() };
+        let mut fleet = Fleet::new(&"0".repeat(40), 1);
+        fleet.counters[0] = Counter::resume(runs);
+        assert_eq!(fleet.play("eeee"), expected, "{own_ms}");
+    }
+}
+
+#[test]
 fn without_a_rollout_harm_is_a_finding_until_it_ends() {
     let mut fleet = Fleet { step: None, ..Fleet::with_matches(4) };
     for (endings, count, expected) in [

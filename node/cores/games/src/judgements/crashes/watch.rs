@@ -94,11 +94,13 @@ impl Watch {
             let reported = past.iter().flat_map(|runs| runs.on(subject.version));
             let reported = reported.filter(|(program, _)| **program == name);
             let mut old = reported.fold(Counts::default(), |sum, (_, record)| sum + record.counts);
+            let own_baseline = self.ledger.baseline_of_canaries(subject.version, baseline, &name);
             let baseline = self.ledger.baseline(baseline, &name);
             let harm = self.harms.iter().position(|it| it.0 == subject.version && it.1 == name);
             let harm = harm.map(|index| self.harms.remove(index).2);
             let program =
                 self.programs.entry(name).or_insert_with_key(|name| Program::new(name, baseline));
+            program.own_baseline = own_baseline;
             // A return to the version resumes its finding. An earlier attempt must not fail a step.
             if let Some(harm) = harm.filter(|_| step.is_none()) {
                 program.comparisons = harm;

@@ -615,3 +615,30 @@ fn a_rerun_that_overtakes_the_rollback_has_no_new_loss() {
     node.run(1);
     assert_eq!((node.holds(), node.last.servers.programs["game"].lost_earlier), (vec![], 1));
 }
+
+#[test]
+fn uptime_adds_up_once_the_same_server_has_been_replaced_cleanly_twice() {
+    use ServerState::{Closed, Ended};
+    for (version, endings, is_baked) in [
+        (NEW, &[(0, Closed), (0, Closed)][..], true),
+        (NEW, &[(0, Closed), (1, Closed)], false),
+        (NEW, &[(0, Ended), (0, Closed)], false),
+        (OLD, &[(0, Closed), (0, Closed)], false),
+    ] {
+        let mut node = Node::with(&["api", "api"]);
+        let mut ids = [0, 1];
+        node.serve(version);
+        for (seat, state) in endings {
+            node.run(11);
+            node.end(ids[*seat], *state);
+            node.run(1);
+            ids[*seat] = node.start("api");
+        }
+        node.run(11);
+        if version == OLD {
+            node.monitor.follow(NEW, Some(1), Time::from_millis(node.seconds * 1_000));
+            node.last = node.monitor.summary(Time::from_millis(node.seconds * 1_000));
+        }
+        assert_eq!(node.last.uptimes[0].1 >= BAKE, is_baked, "{endings:?}");
+    }
+}
