@@ -207,7 +207,7 @@ fn fill(disk: &Path, agent: &Agent) -> PathBuf {
 
 /// Starts two agents that serve version 2, and fills the disk of the second. Also returns the filler file.
 fn pair_with_a_full_disk(home: &Path) -> (Agent, Agent, PathBuf) {
-    let mut first = Agent::start(home, &home.join("state"), cairn());
+    let first = Agent::start(home, &home.join("state"), cairn());
     let other = home.join("other");
     fs::create_dir(&other).unwrap();
     std::os::unix::fs::symlink(home.join("keys"), other.join("keys")).unwrap();
