@@ -39,6 +39,7 @@ pub(crate) fn runs() -> Runs {
             played: 505,
             played_ms: 506,
             exits: Default::default(),
+            hangs: Default::default(),
         },
         servers: 507,
         proven: 508,
@@ -417,11 +418,23 @@ fn report_with_lost_servers_and_clean_exits() {
     };
     part.servers.programs = (0..5).map(|bit| (bit.to_string(), presence(bit))).collect();
     let mut counted = runs();
-    *counted.clean_exits().next().unwrap() =
+    counted.counts_mut().next().unwrap().exits =
         cairn_games::CleanExits { orderly: 203, unclosed: 204 };
     let runs = [("hunt/beta".into(), runs()), ("hunt/prod".into(), counted)].into();
     let report = Report { level: 8, rollouts: vec![part], runs, ..Report::default() };
     let bytes = golden("report-losses.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_hangs() {
+    let runs = [("hunt/beta".into(), runs()), ("hunt/prod".into(), runs())].into();
+    let mut report = Report { level: 8, runs, ..Report::default() };
+    let released = report.clone().encode(false);
+    let counts = report.runs.values_mut().flat_map(Runs::counts_mut).last().unwrap();
+    counts.hangs = cairn_games::Hangs { hung: 205, steady: 206 };
+    let bytes = golden("report-hangs.bin", &report.clone().encode(false));
+    assert!(bytes.starts_with(&released));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
 

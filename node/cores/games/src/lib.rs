@@ -24,7 +24,7 @@ pub use self::facts::loading::Loading;
 pub use self::facts::measurements::{Adoption, Measurements, RequestCounts};
 pub use self::facts::probe;
 pub use self::facts::runs::counter::{Counter, Snapshot};
-pub use self::facts::runs::{CleanExits, Counts, Record, Runs};
+pub use self::facts::runs::{CleanExits, Counts, Hangs, Record, Runs};
 pub use self::facts::servers::{GameState, Hold, Servers};
 pub use self::facts::tally::Tally;
 pub use self::facts::uptimes::Uptimes;

@@ -61,6 +61,15 @@ pub(crate) const PLAYED_MS_MIN: u64 = 2_000;
 /// A pod's game may report before the agent's first snapshot on its version. A run that is older than the version by
 /// at most this has begun on it. The value is a guess.
 pub(crate) const SNAPSHOT_DELAY: Duration = Duration::from_secs(1);
+/// The silence of running games is sampled once in this time, which is the polling period outside rollouts. Canaries
+/// poll more often, and would otherwise find hangs in pauses near [`SILENCE_TIMEOUT`] that the baseline misses.
+pub(crate) const SILENCE_SAMPLE_PERIOD: Duration = Duration::from_secs(1);
+/// An agent that takes no snapshot for this long was suspended, and has not read its games' reports either. It is half
+/// of [`SILENCE_TIMEOUT`], so that a shorter gap cannot make a working game look hung.
+pub(crate) const SUSPENSION_MIN: Duration = Duration::from_secs(5);
+/// The time in which running games report to an agent that has restarted or was suspended. More only leaves further
+/// runs out of the count of hangs. The value is a guess.
+pub(crate) const RECONNECT_MAX: Duration = Duration::from_secs(10);
 /// The time in which the baseline's hosts report an outage. No suspicion is confirmed sooner, so more delays every
 /// such failure. The value is a guess.
 pub(crate) const OUTAGE_REPORT_SKEW: Duration = Duration::from_secs(5);
@@ -100,6 +109,9 @@ const _: () = {
     assert!(VACANCY_MAX.as_millis() < REPORTED_VACANCY.end.as_millis());
     // A frozen game stops holding a change before it counts as hung.
     assert!(LOAD_WAIT.as_millis() < SILENCE_TIMEOUT.as_millis());
+    // A suspension is longer than the usual time between snapshots, and is noticed before it looks like a hang.
+    assert!(SUSPENSION_MIN.as_millis() > OBSERVATION_MAX_MS as u128);
+    assert!(SUSPENSION_MIN.as_millis() * 2 <= SILENCE_TIMEOUT.as_millis());
     // A streak of pods outlasts its finding.
     assert!(SHORT_MAX.as_millis() <= POD_GAP_MAX.as_millis());
     // These are the bounds of a `clamp`, which panics if they are reversed.

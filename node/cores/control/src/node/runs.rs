@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_games::{Alarm, CleanExits, Counter, Ledger, Membership, Runs, Subject, Verdict, Watch};
+use cairn_games::{
+    Alarm, CleanExits, Counter, Counts, Hangs, Ledger, Membership, Runs, Subject, Verdict, Watch,
+};
 use cairn_gossip::{Replica, Time};
 use cairn_types::reader::Connections;
 use cairn_types::traffic::ProgramRuns;
@@ -43,6 +45,7 @@ struct Saved {
     servers: BTreeMap<String, BTreeSet<String>>,
     departed: BTreeMap<String, Ledger>,
     /// Since 0.9, the clean exits of all records and these follow the other fields, unless there are none.
+    /// Since 0.11, the hangs of all records and the alarms about hangs come last, after `followers`.
     #[serde(skip)]
     alarms: BTreeMap<String, Alarm>,
     /// Since 0.10, they follow those, unless there are none.
@@ -51,30 +54,45 @@ struct Saved {
 }
 
 impl Saved {
-    fn clean_exits(&mut self) -> impl Iterator<Item = &mut CleanExits> {
-        let own = self.own.values_mut().flat_map(Runs::clean_exits);
-        own.chain(self.departed.values_mut().flat_map(Ledger::clean_exits))
+    fn counts_mut(&mut self) -> impl Iterator<Item = &mut Counts> {
+        let own = self.own.values_mut().flat_map(Runs::counts_mut);
+        own.chain(self.departed.values_mut().flat_map(Ledger::counts_mut))
     }
 
+    /// Appends the fields of each later release, up to the last one that has content.
     fn encode(&mut self) -> Vec<u8> {
-        // Serialising these types into memory cannot fail.
-        let bytes = postcard::to_extend(self, vec![FORMAT]).unwrap_or_default();
-        let exits = Vec::from_iter(self.clean_exits().map(|exits| *exits));
+        let (exits, hangs): (Vec<CleanExits>, Vec<Hangs>) =
+            self.counts_mut().map(|counts| (counts.exits, counts.hangs)).unzip();
+        // One alarm that 0.10 cannot read would cost it all that follows the counts.
+        let (hang_alarms, alarms): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            self.alarms.iter().partition(|(_, alarm)| alarm.is_about_hangs());
         let has_exits = exits.iter().any(|exits| *exits != CleanExits::default());
-        let extended = match (self.followers.is_empty(), has_exits || !self.alarms.is_empty()) {
-            (true, false) => return bytes,
-            (true, true) => postcard::to_extend(&(exits, &self.alarms), bytes),
-            (false, _) => postcard::to_extend(&(exits, &self.alarms, &self.followers), bytes),
+        let has_hangs = hangs.iter().any(|hangs| *hangs != Hangs::default());
+        let (saved, followers, bytes) = (&*self, &self.followers, vec![FORMAT]);
+        let encoded = if has_hangs || !hang_alarms.is_empty() {
+            postcard::to_extend(&(saved, exits, alarms, followers, hangs, hang_alarms), bytes)
+        } else if !followers.is_empty() {
+            postcard::to_extend(&(saved, exits, alarms, followers), bytes)
+        } else if has_exits || !alarms.is_empty() {
+            postcard::to_extend(&(saved, exits, alarms), bytes)
+        } else {
+            postcard::to_extend(saved, bytes)
         };
-        extended.unwrap_or_default()
+        // Serialising these types into memory cannot fail.
+        encoded.unwrap_or_default()
     }
 
     fn decode(bytes: &[u8]) -> Option<Saved> {
+        type Alarms = BTreeMap<String, Alarm>;
         let (mut saved, mut rest) =
             postcard::take_from_bytes::<Saved>(bytes.strip_prefix(&[FORMAT])?).ok()?;
-        let (exits, alarms): (Vec<CleanExits>, _) = take_or_default(&mut rest);
-        saved.clean_exits().zip(exits).for_each(|(field, stored)| *field = stored);
-        Some(Saved { alarms, followers: take_or_default(&mut rest), ..saved })
+        let (exits, mut alarms): (Vec<CleanExits>, Alarms) = take_or_default(&mut rest);
+        let followers = take_or_default(&mut rest);
+        let (hangs, hang_alarms): (Vec<Hangs>, Alarms) = take_or_default(&mut rest);
+        saved.counts_mut().zip(exits).for_each(|(counts, stored)| counts.exits = stored);
+        saved.counts_mut().zip(hangs).for_each(|(counts, stored)| counts.hangs = stored);
+        alarms.extend(hang_alarms);
+        Some(Saved { alarms, followers, ..saved })
     }
 }
 
@@ -299,7 +317,7 @@ impl RunCounts {
 
 #[cfg(test)]
 mod tests {
-    use cairn_games::{Counts, Record};
+    use cairn_games::Record;
     use cairn_gossip::NodeId;
 
     use super::*;
@@ -369,5 +387,45 @@ mod tests {
         restarted.alarm = loaded.alarms.remove("hunt/beta");
         let text = restarted.observe(&subject, Time::ZERO).alarm.unwrap();
         assert!(text.starts_with("5 of 8 runs of arena have crashed"), "{text}");
+    }
+
+    #[test]
+    fn hangs_and_their_finding_follow_the_fields_of_0_10() {
+        let [baseline, version] = [5, 6].map(|byte| cairn_merkle::Digest([byte; 32]));
+        let subject =
+            Subject { version, baseline: Some(baseline), step: None, failed: &BTreeSet::new() };
+        let programs = |hung, steady| {
+            let exits = CleanExits { orderly: hung + steady, unclosed: 0 };
+            let hangs = Hangs { hung, steady };
+            let counts = Counts { clean: hung + steady, exits, hangs, ..Counts::default() };
+            [("arena".into(), Record { counts, ..Record::default() })].into()
+        };
+        let mut watch = Watch::default();
+        for hung in 0..10 {
+            let runs = Runs(vec![(version, programs(hung, 0)), (baseline, programs(0, 40))]);
+            watch.record(NodeId([7; 16]), "pod-7".into(), runs, true);
+            watch.observe(&subject, Time::from_millis(hung * 3_000));
+        }
+        let games = Followers { directory: None, version: None, kills: 601, stopped_ms: None };
+        let mut saved = Saved {
+            own: [("hunt/prod".into(), Runs(vec![(version, programs(205, 206))]))].into(),
+            departed: [("hunt/beta".into(), watch.ledger)].into(),
+            alarms: [("hunt/beta".into(), watch.alarm.unwrap())].into(),
+            followers: [("hunt/prod".into(), games)].into(),
+            ..Saved::default()
+        };
+        let bytes = golden("runs-hangs.bin", &saved.encode());
+        let mut loaded = Saved::decode(&bytes).unwrap();
+        let mut restarted = Watch::default();
+        restarted.alarm = loaded.alarms.remove("hunt/beta");
+        let text = restarted.observe(&subject, Time::ZERO).alarm.unwrap();
+        assert!(text.starts_with("9 of 9 runs of arena have hung, against 0 of 40"), "{text}");
+        saved.alarms.clear();
+        assert_eq!(loaded, saved);
+
+        // Release 0.10 reads the part that it would have written, and ignores the rest.
+        saved.counts_mut().for_each(|counts| counts.hangs = Hangs::default());
+        let released = saved.encode();
+        assert!(bytes.len() > released.len() && bytes.starts_with(&released));
     }
 }

@@ -22,8 +22,8 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(5, &mut report.sidecar.was_cut_off);
     visitor.sparse_column(6, &mut report.rollouts, |part| &mut part.integrity);
     visitor.sparse_column(7, &mut report.rollouts, |part| &mut part.servers.programs);
-    let mut exits = Vec::from_iter(report.runs.values_mut().flat_map(Runs::clean_exits));
-    visitor.sparse_column(8, &mut exits, |exits| &mut **exits);
+    let mut counts = Vec::from_iter(report.runs.values_mut().flat_map(Runs::counts_mut));
+    visitor.sparse_column(8, &mut counts, |counts| &mut counts.exits);
     visitor.field(9, &mut report.running_games);
     visitor.field(10, &mut report.controller.may_aggregate);
     visitor.field(11, &mut report.controller.dialable);
@@ -32,6 +32,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(14, &mut report.unserved_channels);
     visitor.sparse_column(15, &mut report.rollouts, |part| &mut part.requests);
     visitor.sparse_column(16, &mut report.rollouts, |part| &mut part.uptimes);
+    visitor.sparse_column(17, &mut counts, |counts| &mut counts.hangs);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

@@ -86,6 +86,8 @@ pub(crate) struct Baseline {
     whole: Counts,
     /// The part of it since the version began to run.
     concurrent: Counts,
+    /// Whether too many runs were not examined for the symptom, as by older agents. It then shows nothing as normal.
+    is_blind: bool,
 }
 
 #[derive(Debug, Default)]
@@ -119,12 +121,22 @@ struct Suspicion {
 
 impl Baseline {
     pub(crate) fn new(symptom: Symptom, whole: Counts, before: Counts) -> Baseline {
-        Baseline { whole: symptom.select(whole), concurrent: symptom.select(whole.without(before)) }
+        let concurrent = whole.without(before);
+        let lacks_sample = symptom.examined(whole) < whole.ended().min(BASELINE_MIN);
+        let may_miss_outage = symptom.examined(concurrent).saturating_mul(2) < concurrent.ended();
+        Baseline {
+            whole: symptom.select(whole),
+            concurrent: symptom.select(concurrent),
+            is_blind: lacks_sample || may_miss_outage,
+        }
     }
 
     /// Returns the endings that show what is normal. An earlier deploy inflates only the whole record.
     pub(crate) fn usual(self) -> Counts {
-        let Baseline { whole, concurrent } = self;
+        let Baseline { whole, concurrent, is_blind } = self;
+        if is_blind {
+            return Counts::default();
+        }
         let is_lower = applies(concurrent) && normal_share(concurrent) < normal_share(whole);
         if is_lower { concurrent } else { whole }
     }

@@ -16,6 +16,7 @@
 //!   keeps exiting with 0 without closing its SDK; in new pods it does not;
 //! - clearly more of its matches or jobs crash than on the baseline, where they mostly end cleanly. Exits with 0 count
 //!   only if the baseline's runs close their SDK;
+//! - clearly more of its ended matches or jobs had hung for 10 s than on the baseline, even if they recovered;
 //! - its requests fail or hang for half a bake time, while the baseline's do not;
 //! - its agent crashes twice in the step.
 //!

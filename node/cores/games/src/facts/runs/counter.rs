@@ -7,7 +7,8 @@ use cairn_gossip::Time;
 use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
-use super::{CleanExits, Counts, Kind, Record, Runs};
+use super::hangs::HangTracker;
+use super::{CleanExits, Counts, Hangs, Kind, Record, Runs};
 use crate::timing::{PLAYED_MS_MIN, SNAPSHOT_DELAY};
 
 /// The length of a run that goes on is rounded down to such a part of the bake time, so that it causes few reports.
@@ -32,12 +33,13 @@ pub struct Counter {
     serving: Option<(Digest, Time)>,
     /// The ended runs of the last snapshot.
     counted: BTreeSet<u64>,
+    hangs: HangTracker,
 }
 
 impl Snapshot<'_> {
     /// A game may crash on a version before it has reported loading it, so the node's version counts unless the
     /// game is known to be at another.
-    fn is_on_version(&self, server: &Server) -> bool {
+    pub(super) fn is_on_version(&self, server: &Server) -> bool {
         let is_pinned = !server.pinned.is_empty() && !server.pinned.contains(&self.version);
         let is_left_behind = |loaded| loaded != self.version && (self.is_quarantined)(loaded);
         !server.is_probed && !is_pinned && !server.loaded.is_some_and(is_left_behind)
@@ -47,7 +49,7 @@ impl Snapshot<'_> {
 impl Counter {
     /// Continues the counts of an earlier agent.
     pub fn resume(runs: Runs) -> Counter {
-        Counter { runs, ..Counter::default() }
+        Counter { hangs: HangTracker::new(!runs.0.is_empty()), runs, ..Counter::default() }
     }
 
     pub fn runs(&self) -> &Runs {
@@ -58,8 +60,10 @@ impl Counter {
         let Snapshot { servers, version, bake, .. } = *snapshot;
         if self.serving.take_if(|(served, _)| *served != version).is_some() {
             self.keep_only_counts();
+            self.hangs.change_version();
         }
         let served = now.since(self.serving.get_or_insert((version, now)).1);
+        self.hangs.observe(snapshot, served, now);
         let has_ended = |server: &&Server| {
             !server.is_probed && matches!(server.state, ServerState::Closed | ServerState::Ended)
         };
@@ -73,8 +77,13 @@ impl Counter {
                 let mut run =
                     bake.map(|bake| on_canary(server, is_server, served, bake)).unwrap_or_default();
                 let is_job = !is_server && has_running && Kind::of(&server.name) != Kind::Match;
-                run.counts =
-                    Counts { exits: clean_exit(server, is_job), ..ending(server, is_server) };
+                let hangs =
+                    if has_ended(&server) { self.hangs.count(server) } else { Hangs::default() };
+                run.counts = Counts {
+                    exits: clean_exit(server, is_job),
+                    hangs,
+                    ..ending(server, is_server)
+                };
                 run.servers = server.is_running().into();
                 programs.entry(&server.name).or_default().merge(run);
             }
@@ -108,7 +117,9 @@ impl Counter {
     pub fn check_invariants(&self) {
         self.runs.check_invariants();
         for (program, record) in self.runs.0.iter().flat_map(|(_, programs)| programs) {
-            let Counts { clean, crashed, failed, lost, played, played_ms, exits } = record.counts;
+            let Counts { clean, crashed, failed, lost, played, played_ms, exits, hangs } =
+                record.counts;
+            assert!(hangs.hung + hangs.steady <= clean + crashed, "{program}: {record:?}");
             assert!(exits.orderly + exits.unclosed <= clean, "{program}: {record:?}");
             assert!(failed <= lost && lost <= crashed, "{program}: {record:?}");
             assert!(played <= clean && record.early_exits <= clean, "{program}: {record:?}");

@@ -1,6 +1,7 @@
 //! Counts how a node's runs end, by program and version.
 //!
-//! **Asks:** did this run end cleanly, or crash? A run is clean if it closed its SDK or exited with 0.
+//! **Asks:** did this run end cleanly, or crash? A run is clean if it closed its SDK or exited with 0. And
+//! however it ended, had it [hung](hangs)?
 //!
 //! **Reads:** snapshots of the node's processes, and which of the ended ones [were servers](super::inference).
 //!
@@ -8,6 +9,7 @@
 //! [judge](crate::judgements::crashes).
 
 pub(crate) mod counter;
+mod hangs;
 
 use std::collections::BTreeMap;
 use std::ops::Add;
@@ -58,6 +60,9 @@ pub struct Counts {
     /// Encoded separately.
     #[serde(skip)]
     pub exits: CleanExits,
+    /// Encoded separately.
+    #[serde(skip)]
+    pub hangs: Hangs,
 }
 
 /// The known kinds of clean endings. Those that an agent before 0.9 has counted are in neither field.
@@ -68,7 +73,15 @@ pub struct CleanExits {
     pub unclosed: u64,
 }
 
-/// A kind of ending whose share is compared with the baseline's. A variant's position is its stored code.
+/// The ended runs, clean or crashed, by whether they ever hung. Those that an agent before 0.11 has counted are in
+/// neither field, and nor are those of which the agent cannot tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hangs {
+    pub hung: u64,
+    pub steady: u64,
+}
+
+/// A trait of ended runs whose share is compared with the baseline's. A variant's position is its stored code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Symptom {
     Crash,
@@ -76,10 +89,14 @@ pub(crate) enum Symptom {
     ErrorStatus,
     /// Java and Python exit with 0 after the game's thread has died of an exception.
     Unclosed,
+    /// A match that freezes and recovers ends cleanly, and its pod takes every other trace with it. Releases before
+    /// 0.11 cannot read this code.
+    Hang,
 }
 
 impl Symptom {
-    pub(crate) const ALL: [Symptom; 3] = [Symptom::Crash, Symptom::ErrorStatus, Symptom::Unclosed];
+    pub(crate) const ALL: [Symptom; 4] =
+        [Symptom::Crash, Symptom::ErrorStatus, Symptom::Unclosed, Symptom::Hang];
 
     /// Returns the endings with this symptom as crashes, beside those that speak against it as clean runs.
     pub(crate) fn select(self, counts: Counts) -> Counts {
@@ -92,6 +109,21 @@ impl Symptom {
                 ..counts
             },
             Symptom::Unclosed => Counts { clean: orderly, crashed: unclosed, ..counts },
+            // Orderly exits say nothing about pauses, so they do not make up for a small baseline.
+            Symptom::Hang => Counts {
+                clean: counts.hangs.steady,
+                crashed: counts.hangs.hung,
+                exits: CleanExits::default(),
+                ..counts
+            },
+        }
+    }
+
+    /// Returns the number of ended runs that were examined for this symptom.
+    pub(crate) fn examined(self, counts: Counts) -> u64 {
+        match self {
+            Symptom::Crash | Symptom::ErrorStatus | Symptom::Unclosed => counts.ended(),
+            Symptom::Hang => self.select(counts).ended(),
         }
     }
 
@@ -100,6 +132,7 @@ impl Symptom {
             Symptom::Crash => "crashed",
             Symptom::ErrorStatus => "crashed with an error status",
             Symptom::Unclosed => "exited with 0 instead of an orderly exit",
+            Symptom::Hang => "hung",
         }
     }
 }
@@ -151,6 +184,10 @@ impl Counts {
             exits: CleanExits {
                 orderly: with(self.exits.orderly, other.exits.orderly),
                 unclosed: with(self.exits.unclosed, other.exits.unclosed),
+            },
+            hangs: Hangs {
+                hung: with(self.hangs.hung, other.hangs.hung),
+                steady: with(self.hangs.steady, other.hangs.steady),
             },
         }
     }
@@ -210,10 +247,10 @@ impl Runs {
         self.0.iter().filter(move |(digest, _)| *digest == version).flat_map(|(_, all)| all)
     }
 
-    /// Returns the parts that are encoded separately, in the order of their records.
-    pub fn clean_exits(&mut self) -> impl Iterator<Item = &mut CleanExits> {
+    /// Returns the counts in the order of their records, for the parts that are encoded separately.
+    pub fn counts_mut(&mut self) -> impl Iterator<Item = &mut Counts> {
         let records = self.0.iter_mut().flat_map(|(_, programs)| programs.values_mut());
-        records.map(|record| &mut record.counts.exits)
+        records.map(|record| &mut record.counts)
     }
 
     /// Returns the name under which a program is counted.

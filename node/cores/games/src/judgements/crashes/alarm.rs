@@ -27,7 +27,7 @@ const MARGIN_MAX: f64 = 0.1;
 pub struct Alarm {
     cause: Cause,
     /// The endings on the baseline, and on the versions that are served in its place. Those with the symptom count
-    /// as crashed, and all others as clean.
+    /// as crashed, and all others that were examined for it as clean.
     usual: Counts,
     counts: Counts,
     /// The mean time between crashes.
@@ -57,7 +57,8 @@ struct Period {
 impl Cause {
     fn select(&self, counts: Counts) -> Counts {
         let crashed = self.symptom.select(counts).crashed;
-        Counts { crashed, clean: counts.ended().saturating_sub(crashed), ..Counts::default() }
+        let clean = self.symptom.examined(counts).saturating_sub(crashed);
+        Counts { crashed, clean, ..Counts::default() }
     }
 }
 
@@ -87,6 +88,11 @@ impl Alarm {
     /// Returns the version that it compares with.
     pub fn baseline(&self) -> Digest {
         self.cause.baseline
+    }
+
+    /// Returns whether it reports hangs. Releases before 0.11 cannot read such an alarm.
+    pub fn is_about_hangs(&self) -> bool {
+        self.cause.symptom == Symptom::Hang
     }
 
     /// Returns whether its version is still served, or one that may have inherited the fault.

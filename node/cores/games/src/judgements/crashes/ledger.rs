@@ -6,7 +6,7 @@ use cairn_gossip::{BundleRef, NodeId};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::facts::runs::{CleanExits, Counts, Record, Runs, VERSIONS_MAX};
+use crate::facts::runs::{Counts, Record, Runs, VERSIONS_MAX};
 use crate::statistics::crash_share::{BASELINE_MIN, applies, is_worse};
 
 /// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed. It
@@ -85,10 +85,10 @@ impl Ledger {
         Ledger { nodes, earlier: self.earlier.clone(), sequence: self.sequence }
     }
 
-    /// See [`Runs::clean_exits`].
-    pub fn clean_exits(&mut self) -> impl Iterator<Item = &mut CleanExits> {
+    /// See [`Runs::counts_mut`].
+    pub fn counts_mut(&mut self) -> impl Iterator<Item = &mut Counts> {
         let all = self.nodes.values_mut().map(|node| &mut node.runs).chain([&mut self.earlier]);
-        all.flat_map(Runs::clean_exits)
+        all.flat_map(Runs::counts_mut)
     }
 
     /// Sums each program's endings on all versions.

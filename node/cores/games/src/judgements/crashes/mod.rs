@@ -1,6 +1,6 @@
 //! The gate `gate.crashed` and the finding `crash_rate`.
 //!
-//! **Asks:** does the version crash a larger share of a program's runs than its baseline does?
+//! **Asks:** does the version crash or hang a larger share of a program's runs than its baseline does?
 //!
 //! **Reads:** every node's [`Runs`](crate::Runs), also those of pods that are gone. The baseline is the rollout's, or
 //! else the last good version.
@@ -9,7 +9,8 @@
 //!
 //! - while the canaries' share of a [symptom](crate::facts::runs::Symptom) is above normal, until later runs decide.
 //!   This needs ten runs on the baseline, mostly clean. At its deadline, the step passes if one deploy explains the
-//!   crashes, and a few later runs speak for the version;
+//!   crashes, and a few later runs speak for the version. A hang counts when its run ends, and only against
+//!   a baseline whose agents count hangs too;
 //! - after crashes that the baseline is too small to judge, until a run ends cleanly or for a bake time. After a
 //!   crashed match or repeated crashes, a replacement must evaluate rules for that time;
 //! - after an early exit with 0, until a run has lasted as long as usual.

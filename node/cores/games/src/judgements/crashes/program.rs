@@ -67,7 +67,7 @@ impl Program {
         let has_runs =
             self.baseline.clean >= BASELINE_MIN || self.record.counts.ended() > self.servers;
         crash_share::applies(self.baseline_of(symptom).usual())
-            && (has_runs || symptom != Symptom::ErrorStatus)
+            && (has_runs || !matches!(symptom, Symptom::ErrorStatus | Symptom::Hang))
     }
 
     /// `old` is the part of the new endings whose times are unknown.
@@ -178,8 +178,9 @@ impl Program {
         let other = self.harm().or_else(|| self.symptoms(Comparison::is_suspect).next());
         let other = other.filter(|symptom| *symptom != Symptom::Crash);
         let parts = [Symptom::Crash].into_iter().chain(other).map(|symptom| {
-            let [canaries, baseline] = [self.record.counts, self.baseline]
-                .map(|counts| format!("{} of {}", symptom.select(counts).crashed, counts.ended()));
+            let [canaries, baseline] = [self.record.counts, self.baseline].map(|counts| {
+                format!("{} of {}", symptom.select(counts).crashed, symptom.examined(counts))
+            });
             format!("{canaries} {}, baseline {baseline}", symptom.verb())
         });
         format!("{name}: canaries {}", Vec::from_iter(parts).join(", and "))

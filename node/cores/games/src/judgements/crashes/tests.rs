@@ -6,6 +6,7 @@ use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
 use crate::facts::runs::*;
+use crate::timing::SILENCE_TIMEOUT;
 use crate::{Counter, Membership, Snapshot, Subject, Verdict, Watch};
 
 const OLD: Digest = Digest([1; 32]);
@@ -24,14 +25,16 @@ struct Fleet {
     seconds: u64,
 }
 
-/// `.` closes, `0` exits with 0, `e` does so early, `1` exits with 1, and `x` is killed.
+/// `.` closes, `0` exits with 0, `e` does so early, `1` exits with 1, and `x` is killed. After a hang, `h` closes
+/// and `k` is killed.
 fn ended(id: u64, symbol: char) -> Server {
     Server {
         id,
         name: "game".to_owned(),
-        state: if "1x".contains(symbol) { ServerState::Ended } else { ServerState::Closed },
+        state: if "1xk".contains(symbol) { ServerState::Ended } else { ServerState::Closed },
         has_exit_status: "0e1".contains(symbol),
         age: Duration::from_secs(if symbol == 'e' { 3 } else { 20 }),
+        quiet_for: if "hk".contains(symbol) { SILENCE_TIMEOUT } else { Duration::ZERO },
         ..Server::default()
     }
 }
@@ -314,7 +317,11 @@ fn a_run_counts_once_and_only_for_the_version_that_it_ran() {
         is_quarantined: &|digest| digest == OLD,
     };
     (0..2).for_each(|_| counter.observe(&snapshot, Time::ZERO));
-    assert_eq!(counter.runs().0[0].1["game"].counts, Counts { crashed: 1, ..Counts::default() });
+    let hangs = Hangs { hung: 0, steady: 1 };
+    assert_eq!(
+        counter.runs().0[0].1["game"].counts,
+        Counts { crashed: 1, hangs, ..Counts::default() }
+    );
 }
 
 #[test]
@@ -477,4 +484,88 @@ fn the_summary_says_if_no_match_was_played() {
         let has_remark = fleet.verdict.summary.as_deref() == Some("no match was played");
         assert_eq!(has_remark, expected, "{program} {baseline} {endings}");
     }
+}
+
+impl Fleet {
+    /// Returns a fleet whose agents have watched without a gap, and so count hangs.
+    fn counting_hangs(baseline: &str) -> Fleet {
+        let mut fleet = Fleet::new("", 4);
+        (0..5).for_each(|_| fleet.report("", ""));
+        fleet.report("", baseline);
+        fleet.watch = Watch::default();
+        fleet.report("", "");
+        fleet
+    }
+
+    /// Adds clean runs on the baseline, as an agent before 0.11 reports them: `clean` is its total so far.
+    fn report_older_agent(&mut self, clean: u64) {
+        let mut runs = Runs::default();
+        runs.entry(OLD, "game").counts.clean = clean;
+        self.watch.record(NodeId([9; 16]), "older".to_owned(), runs, false);
+    }
+}
+
+#[test]
+fn hangs_are_compared_with_those_of_the_baseline() {
+    for (case, baseline, endings, expected) in [
+        ("every match freezes", ".", "h".repeat(12), "fails"),
+        ("half of them", ".", "h.".repeat(14), "fails"),
+        ("matches that end by a signal", "x", "k".repeat(12), "fails"),
+        ("one freeze", ".", "..h".to_owned(), "waits"),
+        ("one freeze of the host", ".", format!("hhhh{}", ".".repeat(12)), "passes"),
+        ("every match loads a map", "h", "h".repeat(40), "passes"),
+        ("as many pauses", "h....", "h....".repeat(20), "passes"),
+        ("a server that only deploys end", "x", "k".to_owned(), "passes"),
+    ] {
+        let mut fleet = Fleet::counting_hangs(&baseline.repeat(40));
+        assert_eq!(fleet.play(&endings), expected, "{case}");
+        assert_eq!(fleet.verdict.alarm.is_some(), expected == "fails", "{case}");
+    }
+}
+
+#[test]
+fn hangs_are_named_and_shown_among_the_runs_that_were_examined() {
+    let mut fleet = Fleet::counting_hangs(&".".repeat(40));
+    fleet.watch = Watch::default();
+    fleet.report_older_agent(500);
+    fleet.play("hh");
+    let wait = "waiting for more runs of game, which has hung more than usual";
+    assert_eq!(fleet.verdict.wait.as_deref(), Some(wait));
+    assert_eq!(fleet.play(&"h".repeat(12)), "fails");
+    let Verdict { summary, alarm, .. } = fleet.verdict;
+    let counts =
+        "game: canaries 0 of 9 crashed, baseline 0 of 540, and 9 of 9 hung, baseline 0 of 40";
+    assert_eq!(summary.as_deref(), Some(counts));
+    assert_eq!(alarm.as_deref(), Some("9 of 9 runs of game have hung, against 0 of 40 on version"));
+}
+
+#[test]
+fn pauses_are_not_new_because_the_baseline_did_not_count_them() {
+    // The older agent's runs end before the rollout, or during it.
+    for (case, counted, before, each_round) in [
+        ("only older agents", String::new(), 500, 0),
+        ("a few counted runs", "...".to_owned(), 500, 0),
+        ("the counted runs pause too", "h".repeat(12), 500, 0),
+        ("an outage that older agents cannot report", ".".repeat(40), 0, 1),
+    ] {
+        let mut fleet = Fleet::counting_hangs(&counted);
+        fleet.watch = Watch::default();
+        for round in 0..40 {
+            fleet.report_older_agent(before + round * each_round);
+            assert_ne!(fleet.play("h"), "fails", "{case}");
+        }
+        let Verdict { wait, alarm, excess, .. } = fleet.verdict;
+        assert_eq!([wait, alarm, excess], [None, None, None], "{case}");
+    }
+}
+
+#[test]
+fn an_outage_that_hangs_both_versions_fails_nothing() {
+    let mut fleet = Fleet::counting_hangs(&".".repeat(5_000));
+    for _ in 0..30 {
+        fleet.report("hhhh", "h");
+        let Verdict { failures, alarm, excess, .. } = &fleet.verdict;
+        assert_eq!((failures, alarm, excess), (&BTreeMap::new(), &None, &None));
+    }
+    assert_eq!(fleet.play(&".".repeat(60)), "passes");
 }
