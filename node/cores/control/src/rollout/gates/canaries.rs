@@ -12,8 +12,9 @@
 //!
 //! - it rejects the version, fails a reload, or exceeds the limit on evaluation errors or latency;
 //! - its health probe still fails after the grace period, whatever has ended or hung the server;
-//! - a server ends, and two replacements end early, in place or in new pods. In place, that includes a server that
-//!   keeps exiting with 0 without closing its SDK; in new pods it does not;
+//! - a server ends, and two replacements end early (within the bake time, but at least a minute), in place or in new
+//!   pods. In place, that includes a server that keeps exiting with 0 without closing its SDK;
+//!   in new pods it does not;
 //! - clearly more of its matches or jobs crash than on the baseline, where they mostly end cleanly. Exits with 0 count
 //!   only if the baseline's runs close their SDK;
 //! - clearly more of its ended matches or jobs had hung for 10 s than on the baseline, even if they recovered;
