@@ -268,6 +268,7 @@ fn status_report_with_game_health() {
         normal: ["b".into()].into(),
         finishing: ["c".into()].into(),
         outages: ["d".into()].into(),
+        short_lived: Default::default(),
         failures: Default::default(),
     };
     report.runs = [("hunt/prod".into(), runs())].into();

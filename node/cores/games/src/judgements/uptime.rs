@@ -6,7 +6,8 @@
 //! **Asks:** has one long-lived server stayed up on the version for a whole bake time?
 //!
 //! **Reads:** the [`Uptimes`] of the canaries and of the baseline. A program is long-lived once most of its servers on
-//! the baseline have been up for the bake time. It stays so for the rollout, because a rolling update replaces those too.
+//! the baseline have been up for the bake time. It stays so for the rollout, because a rolling update replaces those too, unless
+//! its runs keep ending on the canaries: a few long matches on the baseline are no long-lived servers.
 //!
 //! **Holds** a step while a canary runs such a program, until the answer has been yes once in the rollout. It fails
 //! nothing.
@@ -25,12 +26,13 @@ pub struct UptimeGate {
 
 impl UptimeGate {
     /// Takes the current servers of the canaries that run the version, and of the baseline. `is_complete`: every node
-    /// has reported.
+    /// has reported. See [`Verdict::short_lived`](crate::Verdict::short_lived).
     pub fn observe<'a>(
         &mut self,
         canaries: impl Iterator<Item = &'a Uptimes>,
         baseline: impl Iterator<Item = &'a Uptimes>,
         is_complete: bool,
+        short_lived: &BTreeSet<String>,
     ) {
         let mut majorities = BTreeMap::<&String, i64>::new();
         for (name, count) in baseline.flat_map(|node| &node.0) {
@@ -42,6 +44,7 @@ impl UptimeGate {
         if is_complete {
             self.long_lived.extend(majorities.keys().map(|name| (*name).clone()));
         }
+        self.long_lived.retain(|name| !short_lived.contains(name));
         self.is_waiting = false;
         // Canaries that only play matches must not wait for a lobby that runs elsewhere.
         for (name, count) in canaries.flat_map(|node| &node.0) {
@@ -93,28 +96,37 @@ mod tests {
         ] {
             let mut gate = UptimeGate::default();
             for canary in canary_states {
-                gate.observe([&node(canary)].into_iter(), [&node(baseline)].into_iter(), true);
+                gate.observe(
+                    [&node(canary)].into_iter(),
+                    [&node(baseline)].into_iter(),
+                    true,
+                    &BTreeSet::new(),
+                );
             }
             assert_eq!(gate.is_waiting(), is_waiting, "{canary_states:?} beside {baseline}");
         }
     }
 
     #[test]
-    fn a_program_stays_long_lived_through_a_rolling_update_once_every_node_has_reported() {
-        for (is_complete, canary, is_waiting) in [
-            (true, "zone=12", true),
-            (false, "zone=12", false),
-            (true, "arena=12", false),
-            (true, "zone=30", false),
+    fn a_program_stays_long_lived_through_a_rolling_update_but_not_if_its_runs_keep_ending() {
+        for (is_complete, canary, short_lived, is_waiting) in [
+            (true, "zone=12", "", true),
+            (true, "zone=12", "zone", false),
+            (false, "zone=12", "", false),
+            (true, "arena=12", "", false),
+            (true, "zone=30", "", false),
         ] {
-            let mut gate = UptimeGate::default();
-            gate.observe(
-                [&node("zone=1")].into_iter(),
-                [&node("zone=90")].into_iter(),
-                is_complete,
-            );
-            gate.observe([&node(canary)].into_iter(), [&node("zone=5")].into_iter(), true);
-            assert_eq!(gate.is_waiting(), is_waiting, "{is_complete} {canary}");
+            let (mut gate, short_lived) = (UptimeGate::default(), [short_lived.to_owned()].into());
+            for (canary, baseline) in [("zone=1", "zone=90"), (canary, "zone=5")] {
+                let [canary, baseline] = [canary, baseline].map(node);
+                gate.observe(
+                    [&canary].into_iter(),
+                    [&baseline].into_iter(),
+                    is_complete,
+                    &short_lived,
+                );
+            }
+            assert_eq!(gate.is_waiting(), is_waiting, "{is_complete} {canary} {short_lived:?}");
         }
     }
 }

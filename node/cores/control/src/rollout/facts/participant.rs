@@ -174,7 +174,9 @@ pub(crate) fn tolerates_silence(rollout: &Rollout, nodes: &[Participant]) -> boo
 
 /// Returns whether the other canaries can pass the step without those that cannot store the version.
 pub(crate) fn tolerates_disk_faults(rollout: &Rollout, nodes: &[Participant]) -> bool {
-    tolerates(rollout, nodes, nodes.iter().filter_map(|node| node.stage.disk_fault()).count())
+    let mut unwritable = nodes.iter().filter(|node| node.stage.disk_fault().is_some());
+    tolerates(rollout, nodes, unwritable.clone().count())
+        && unwritable.all(|node| node.lacks_evidence.is_none())
 }
 
 /// Returns whether a canary is active, and `--max-failing` has room for `further` ones beside the failed and the lost.

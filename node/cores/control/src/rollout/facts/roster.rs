@@ -136,6 +136,7 @@ impl Roster {
         if !rollout.limits.ignores_games {
             self.apply_assessment(&assessment, &witnesses, view.defects);
             self.record_uptimes(directive, view);
+            mark_untested_programs(&mut self.nodes, &witnesses);
         }
         let name = |node: Option<NodeId>| {
             let node = node.filter(|node| !failures.contains_key(node))?;
@@ -254,7 +255,12 @@ impl Roster {
             reports.filter_map(|report| Some(&report.rollout(&directive.channel)?.uptimes))
         };
         let is_complete = at_stage(&self.nodes, &Stage::Unreported).next().is_none();
-        self.uptime.observe(at(&Stage::Active), at(&Stage::Baseline), is_complete);
+        self.uptime.observe(
+            at(&Stage::Active),
+            at(&Stage::Baseline),
+            is_complete,
+            &self.games.runs.short_lived,
+        );
     }
 
     /// Records the requests, and returns the canaries that fail by them. Only controllers get the counts in time.
@@ -526,6 +532,22 @@ impl Roster {
     }
 }
 
+/// Marks each canary with a disk fault that runs a program which no active canary tests, and a later step would reach.
+fn mark_untested_programs(nodes: &mut [Participant], witnesses: &[Witness<'_>]) {
+    if nodes.iter().all(|node| node.stage.disk_fault().is_none()) {
+        return;
+    }
+    let programs: BTreeMap<_, _> =
+        witnesses.iter().map(|one| (one.id.0, &one.servers.programs)).collect();
+    let of = |node: &Participant| programs.get(&node.node).into_iter().flat_map(|all| all.keys());
+    let [tested, later] = [Stage::Active, Stage::Baseline]
+        .map(|stage| BTreeSet::from_iter(at_stage(nodes, &stage).flat_map(of)));
+    for node in nodes.iter_mut().filter(|node| node.stage.disk_fault().is_some()) {
+        let is_untested = of(node).any(|name| later.contains(name) && !tested.contains(name));
+        node.lacks_evidence = is_untested.then_some("a program runs on no active canary");
+    }
+}
+
 /// Returns the stage of a live node that has not failed.
 fn stage(directive: &Directive, report: &Report) -> Stage {
     let part =
@@ -560,6 +582,37 @@ mod tests {
     use super::*;
     use crate::command::{ROLLOUT, fixture::History};
     use crate::report::ChannelReport;
+
+    #[test]
+    fn a_full_disk_is_not_tolerated_if_it_hides_a_program_that_later_hosts_run() {
+        use crate::rollout::facts::participant::{fixture, tolerates_disk_faults};
+        let mut rollout = fixture::rollout(cairn_gossip::Step::BasisPoints(100));
+        rollout.gates.failing_max = 1;
+        let stages = [Stage::Unwritable("full".into()), Stage::Active, Stage::Baseline];
+        for (programs, is_tolerated) in [
+            (["zone", "zone", "zone"], true),
+            (["zone", "lobby", "zone"], false),
+            (["zone", "lobby", "lobby"], true),
+        ] {
+            let (mut nodes, measured) = (fixture::nodes(&stages), Default::default());
+            let witnesses =
+                Vec::from_iter(nodes.iter().zip(programs).map(|(node, program)| Witness {
+                    id: (node.node, 1),
+                    name: "",
+                    measured: &measured,
+                    servers: Cow::Owned(Servers {
+                        programs: [(program.into(), Default::default())].into(),
+                        ..Servers::default()
+                    }),
+                    lengths: None,
+                    is_canary: node.stage != Stage::Baseline,
+                    is_live: true,
+                    is_leaving: false,
+                }));
+            mark_untested_programs(&mut nodes, &witnesses);
+            assert_eq!(tolerates_disk_faults(&rollout, &nodes), is_tolerated, "{programs:?}");
+        }
+    }
 
     #[test]
     fn canary_whose_files_for_games_are_unwritten_is_not_active() {

@@ -6,7 +6,8 @@
 //! has not reported; while most of the step's new canaries are pending or pinned; and while no canary has a server up.
 //!
 //! A canary that cannot store the version, as on a full disk, is named. It holds nothing while another canary is active,
-//! and the allowance has room for it beside the failed and absent ones. Otherwise it holds the step. It never fails.
+//! and the allowance has room for it beside the failed and absent ones. Otherwise it holds the step, and also
+//! if later hosts run a program of its own that no active canary runs. It never fails.
 //!
 //! **Quarantines** if a metric gate is breached, or if harm alone exceeds the allowance. A canary is harmed if:
 //!
@@ -119,7 +120,9 @@ pub(crate) fn assess(
     if nodes.iter().any(|node| node.stage.disk_fault().is_some())
         && !tolerates_disk_faults(rollout, nodes)
     {
-        return (Health::Waiting, explain(&[]));
+        let unwritable = nodes.iter().filter(|node| node.stage.disk_fault().is_some());
+        let untested = unwritable.filter_map(|node| node.lacks_evidence).next();
+        return (Health::Waiting, explain(untested.as_slice()));
     }
     let tolerated = match failures.len() {
         0 => String::new(),

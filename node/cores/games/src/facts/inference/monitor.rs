@@ -440,7 +440,7 @@ impl Monitor {
         let uptime = |slot: &Slot| {
             let (program, own) = self.lengths.uptime(&slot.server, now);
             // On the baseline, the sum would make recycled servers look long-lived.
-            let recycled = if is_canary { slot.recycled_uptime(now) } else { None };
+            let recycled = if is_canary { slot.recycled_uptime() } else { None };
             (program, own.max(recycled.unwrap_or_default()))
         };
         Observation {

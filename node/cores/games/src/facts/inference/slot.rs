@@ -137,8 +137,9 @@ pub(crate) struct Slot {
     /// The start of the step, or the server's latest return.
     baking_since: Time,
     is_baking_again: bool,
-    /// The runs that have ended cleanly since `baking_since`.
+    /// The runs that have ended cleanly since `baking_since`, and the end of the last.
     recycled_count: u32,
+    recycled_at: Time,
     longest_run: Duration,
     /// The replacements that followed at once, less those that did not.
     promptness: i8,
@@ -280,10 +281,10 @@ impl Slot {
         self.recycled_count = 0;
     }
 
-    /// Returns the time that the runs of a recycled server, such as a worker with a limit on its requests, have been
-    /// up in this step together.
-    pub(crate) fn recycled_uptime(&self, now: Time) -> Option<Duration> {
-        (self.recycled_count >= RECYCLED_MIN).then(|| now.since(self.baking_since))
+    /// Returns the time that the ended runs of a recycled server, such as a worker with a limit on its requests, have
+    /// been up in this step. The current run does not count: after two restarts by hand, it may still crash late.
+    pub(crate) fn recycled_uptime(&self) -> Option<Duration> {
+        (self.recycled_count >= RECYCLED_MIN).then(|| self.recycled_at.since(self.baking_since))
     }
 
     /// Returns whether a harmful version has left the server down, although it still exists. The leader decides
@@ -350,6 +351,9 @@ impl Slot {
         } else if is_baked {
             self.is_baking_again = false;
         }
+        if change == Change::Closed && !self.server.is_probed {
+            (self.recycled_count, self.recycled_at) = (self.recycled_count.saturating_add(1), now);
+        }
     }
 
     /// Records that another run, `server`, takes the slot.
@@ -391,8 +395,6 @@ impl Slot {
             Change::Closed => {
                 self.record_run();
                 self.clean_count += u64::from(!self.server.is_probed);
-                self.recycled_count =
-                    self.recycled_count.saturating_add((!self.server.is_probed).into());
             }
             // The exit status is still to come.
             Change::Released => {}

@@ -6,8 +6,8 @@ use cairn_gossip::{BundleRef, NodeId};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
-use crate::facts::runs::{Counts, Record, Runs, VERSIONS_MAX};
-use crate::statistics::crash_share::{BASELINE_MIN, applies, is_worse};
+use crate::facts::runs::{Counts, Record, Runs, Symptom, VERSIONS_MAX};
+use crate::statistics::crash_share::{BASELINE_MIN, applies, is_worse, normal_share};
 
 /// The former members that stay listed, so that one which returns is not counted twice. Earlier ones are summed. It
 /// limits the size of the stored counts. The value is a guess.
@@ -172,6 +172,23 @@ impl Ledger {
         let all = self.nodes.values().map(|node| &node.runs);
         let canaries = all.filter(|runs| runs.on(version).any(|(name, _)| name == program));
         canaries.fold(Counts::default(), |sum, runs| sum + counts_in(runs, baseline, program))
+    }
+
+    /// Returns the counts of hangs on `version`, of the hosts that hung more than is normal on the `baseline` too. A
+    /// slow host does so on any version.
+    pub(super) fn hangs_of_slow_hosts(
+        &self,
+        version: Digest,
+        baseline: Digest,
+        program: &str,
+    ) -> Counts {
+        let normal = normal_share(Symptom::Hang.select(self.baseline(baseline, program)));
+        let is_slow = |runs: &&Runs| {
+            Symptom::Hang.select(counts_in(runs, baseline, program)).share() > normal
+        };
+        let slow = self.nodes.values().map(|node| &node.runs).filter(is_slow);
+        let sum = slow.fold(Counts::default(), |sum, runs| sum + counts_in(runs, version, program));
+        Counts { hangs: sum.hangs, ..Counts::default() }
     }
 
     /// Returns the id, name and counts of each node on which runs of a program have ended.

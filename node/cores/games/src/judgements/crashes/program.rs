@@ -149,6 +149,11 @@ impl Program {
         })
     }
 
+    /// Returns whether more runs have ended in one way in this attempt than one update of the servers explains.
+    pub(super) fn is_short_lived(&self) -> bool {
+        self.attempt.clean.max(self.attempt.crashed) > self.servers
+    }
+
     /// Returns the symptom that fails the step.
     pub(super) fn harm(&self) -> Option<Symptom> {
         let mut harms = self.symptoms(Comparison::is_harmful);

@@ -233,6 +233,32 @@ fn a_canary_whose_runs_were_as_short_on_the_baseline_waits_for_no_longer_one() {
 }
 
 #[test]
+fn the_hangs_of_a_host_that_hung_on_the_baseline_too_are_not_the_versions() {
+    let runs = |version, hung, steady| {
+        let counts =
+            Counts { clean: hung + steady, hangs: Hangs { hung, steady }, ..Counts::default() };
+        (version, BTreeMap::from([("game".to_owned(), Record { counts, ..Record::default() })]))
+    };
+    for (hung_before, fails) in [(0, true), (2, false)] {
+        let (mut watch, mut has_failed) = (Watch::default(), false);
+        watch.record(NodeId([1; 16]), "other".into(), Runs(vec![runs(OLD, 0, 80)]), false);
+        for hung in 0..12 {
+            let own = Runs(vec![runs(NEW, hung, 0), runs(OLD, hung_before, 2)]);
+            watch.record(NodeId([0; 16]), "canary".into(), own, false);
+            let subject = Subject {
+                version: NEW,
+                baseline: Some(OLD),
+                step: Some((0, BAKE)),
+                failed: &BTreeSet::new(),
+            };
+            has_failed |=
+                !watch.observe(&subject, Time::from_millis(hung * 3_000)).failures.is_empty();
+        }
+        assert_eq!(has_failed, fails, "{hung_before}");
+    }
+}
+
+#[test]
 fn without_a_rollout_harm_is_a_finding_until_it_ends() {
     let mut fleet = Fleet { step: None, ..Fleet::with_matches(4) };
     for (endings, count, expected) in [

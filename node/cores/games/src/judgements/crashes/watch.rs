@@ -36,6 +36,9 @@ pub struct Verdict {
     pub finishing: BTreeSet<String>,
     /// The programs whose matches keep crashing on the baseline too.
     pub outages: BTreeSet<String>,
+    /// The programs of which more runs have ended on the canaries than one update of their servers explains.
+    #[serde(skip)]
+    pub short_lived: BTreeSet<String>,
     /// The name and reason of each canary that fails.
     #[serde(skip)]
     pub failures: BTreeMap<NodeId, (String, String)>,
@@ -90,7 +93,12 @@ impl Watch {
         let past = std::mem::take(&mut self.past);
         self.alarm.take_if(|alarm| !alarm.concerns(subject));
         let Some(baseline) = subject.baseline else { return Verdict::default() };
-        for (name, record) in self.ledger.totals(subject.version, subject.failed) {
+        for (name, mut record) in self.ledger.totals(subject.version, subject.failed) {
+            record.counts = record.counts.without(self.ledger.hangs_of_slow_hosts(
+                subject.version,
+                baseline,
+                &name,
+            ));
             let reported = past.iter().flat_map(|runs| runs.on(subject.version));
             let reported = reported.filter(|(program, _)| **program == name);
             let mut old = reported.fold(Counts::default(), |sum, (_, record)| sum + record.counts);
@@ -210,6 +218,7 @@ fn classify(program: &Program, name: &str, verdict: &mut Verdict) {
     let streak = program.streak.as_ref();
     for (programs, belongs) in [
         (&mut verdict.compared, is_compared),
+        (&mut verdict.short_lived, program.is_short_lived()),
         (
             &mut verdict.normal,
             is_compared

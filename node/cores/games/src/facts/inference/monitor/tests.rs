@@ -620,10 +620,12 @@ fn a_rerun_that_overtakes_the_rollback_has_no_new_loss() {
 fn uptime_adds_up_once_the_same_server_has_been_replaced_cleanly_twice() {
     use ServerState::{Closed, Ended};
     for (version, endings, is_baked) in [
-        (NEW, &[(0, Closed), (0, Closed)][..], true),
-        (NEW, &[(0, Closed), (1, Closed)], false),
-        (NEW, &[(0, Ended), (0, Closed)], false),
-        (OLD, &[(0, Closed), (0, Closed)], false),
+        (NEW, &[(0, Closed); 3][..], true),
+        // The ended runs are together shorter than the bake time.
+        (NEW, &[(0, Closed); 2], false),
+        (NEW, &[(1, Closed), (1, Closed), (0, Closed)], false),
+        (NEW, &[(0, Closed), (0, Ended), (0, Closed)], false),
+        (OLD, &[(0, Closed); 3], false),
     ] {
         let mut node = Node::with(&["api", "api"]);
         let mut ids = [0, 1];
