@@ -439,8 +439,13 @@ impl Monitor {
         let up = self.slots.iter().filter(|slot| self.rollout.is_some() && slot.is_up());
         let uptime = |slot: &Slot| {
             let (program, own) = self.lengths.uptime(&slot.server, now);
-            // On the baseline, the sum would make recycled servers look long-lived.
-            let recycled = if is_canary { slot.recycled_uptime() } else { None };
+            // On the baseline, the sum would make recycled servers look long-lived. And a recurring job must not
+            // stand in for a server of the same name, so the program's least sum counts.
+            let alike = self.slots.iter().filter(|other| {
+                other.server.name == slot.server.name && other.status != Status::Free
+            });
+            let recycled =
+                if is_canary { alike.map(Slot::recycled_uptime).min().flatten() } else { None };
             (program, own.max(recycled.unwrap_or_default()))
         };
         Observation {

@@ -619,15 +619,16 @@ fn a_rerun_that_overtakes_the_rollback_has_no_new_loss() {
 #[test]
 fn uptime_adds_up_once_the_same_server_has_been_replaced_cleanly_twice() {
     use ServerState::{Closed, Ended};
-    for (version, endings, is_baked) in [
-        (NEW, &[(0, Closed); 3][..], true),
+    for (version, seats, endings, is_baked) in [
+        (NEW, 1, &[(0, Closed); 3][..], true),
         // The ended runs are together shorter than the bake time.
-        (NEW, &[(0, Closed); 2], false),
-        (NEW, &[(1, Closed), (1, Closed), (0, Closed)], false),
-        (NEW, &[(0, Closed), (0, Ended), (0, Closed)], false),
-        (OLD, &[(0, Closed); 3], false),
+        (NEW, 1, &[(0, Closed); 2], false),
+        (NEW, 1, &[(0, Closed), (0, Ended), (0, Closed)], false),
+        (OLD, 1, &[(0, Closed); 3], false),
+        // The other server was replaced only once.
+        (NEW, 2, &[(0, Closed), (1, Closed), (0, Closed)], false),
     ] {
-        let mut node = Node::with(&["api", "api"]);
+        let mut node = Node::with(&vec!["api"; seats]);
         let mut ids = [0, 1];
         node.serve(version);
         for (seat, state) in endings {
@@ -641,6 +642,10 @@ fn uptime_adds_up_once_the_same_server_has_been_replaced_cleanly_twice() {
             node.monitor.follow(NEW, Some(1), Time::from_millis(node.seconds * 1_000));
             node.last = node.monitor.summary(Time::from_millis(node.seconds * 1_000));
         }
-        assert_eq!(node.last.uptimes[0].1 >= BAKE, is_baked, "{endings:?}");
+        assert_eq!(
+            node.last.uptimes.iter().any(|(_, uptime)| *uptime >= BAKE),
+            is_baked,
+            "{endings:?}"
+        );
     }
 }
