@@ -78,6 +78,8 @@ pub struct Monitor {
     /// The programs that were servers under an earlier agent, and have not run since.
     expected: BTreeSet<String>,
     vacated: BTreeSet<u64>,
+    /// The programs that have crashed or hung in the step. Their short runs do not show that a longer one would last.
+    troubled: BTreeSet<String>,
     signal: Option<String>,
     busy_error: Option<String>,
     lengths: Recorder,
@@ -159,6 +161,7 @@ impl Monitor {
     ) {
         let previous = std::mem::replace(&mut self.version, version);
         self.step = step;
+        self.troubled.clear();
         let replaced = previous.filter(|_| previous != version).map(|version| Replaced {
             version,
             is_quarantined: is_quarantined(version),
@@ -246,6 +249,9 @@ impl Monitor {
                 self.vacated.insert(server.id);
             }
             incidents = incidents + new;
+            if bake.is_some() && new != Tally::default() && self.troubled.len() < ENTRIES_MAX {
+                self.troubled.insert(server.name.clone());
+            }
             if new.exits > 0 {
                 self.lengths.record_ending(&self.slots[index], now);
             }
@@ -444,8 +450,9 @@ impl Monitor {
             let alike = self.slots.iter().filter(|other| {
                 other.server.name == slot.server.name && other.status != Status::Free
             });
+            let adds_up = is_canary && !self.troubled.contains(&slot.server.name);
             let recycled =
-                if is_canary { alike.map(Slot::recycled_uptime).min().flatten() } else { None };
+                if adds_up { alike.map(Slot::recycled_uptime).min().flatten() } else { None };
             (program, own.max(recycled.unwrap_or_default()))
         };
         Observation {

@@ -137,7 +137,7 @@ pub(crate) struct Slot {
     /// The start of the step, or the server's latest return.
     baking_since: Time,
     is_baking_again: bool,
-    /// The runs that have ended cleanly since `baking_since`, and the end of the last.
+    /// The runs that have ended cleanly in the step, and the end of the last.
     recycled_count: u32,
     recycled_at: Time,
     longest_run: Duration,
@@ -344,7 +344,7 @@ impl Slot {
             // An incident restarts the bake time, unless the server has just completed one. A crash after 20 s of
             // 30 s needs another 30 s, while one after 40 s holds the step only until the server is back.
             self.is_baking_again |= !is_baked;
-            (self.baking_since, self.recycled_count) = (now, 0);
+            self.baking_since = now;
         } else if matches!(self.status, Status::Hung | Status::Missing) {
             // It was down at the last snapshot, and the bake time counts only from its return.
             self.baking_since = now;

@@ -623,7 +623,7 @@ fn uptime_adds_up_once_the_same_server_has_been_replaced_cleanly_twice() {
         (NEW, 1, &[(0, Closed); 3][..], true),
         // The ended runs are together shorter than the bake time.
         (NEW, 1, &[(0, Closed); 2], false),
-        (NEW, 1, &[(0, Closed), (0, Ended), (0, Closed)], false),
+        (NEW, 1, &[(0, Ended), (0, Closed), (0, Closed), (0, Closed)], false),
         (OLD, 1, &[(0, Closed); 3], false),
         // The other server was replaced only once.
         (NEW, 2, &[(0, Closed), (1, Closed), (0, Closed)], false),
