@@ -55,6 +55,8 @@ pub struct Reader {
     pinned: Option<Pinned>,
     /// See [`stable_period`].
     period: Option<Range<i64>>,
+    /// Whether [`Reader::follow_streams`] has made a change that the next tick or request must report.
+    has_unreported_change: bool,
 }
 
 /// The state of a reader that stays on its version.
@@ -199,6 +201,7 @@ impl Reader {
             progress,
             epoch: fork::epoch(),
             pinned: None,
+            has_unreported_change: false,
         })
     }
 
@@ -226,6 +229,7 @@ impl Reader {
             progress: Arc::clone(&self.progress),
             epoch: self.epoch,
             pinned: Some(Pinned { _token: token.unwrap_or_default(), revision: None }),
+            has_unreported_change: false,
         };
         // The first tick repeats a failed read, and returns its error.
         let _ = pin.follow_kills();
@@ -253,18 +257,41 @@ impl Reader {
     #[inline]
     pub fn poll(&mut self) -> Result<bool> {
         let word = self.word.as_ref().map_or(0, |word| word.load());
-        let has_news = match &self.pinned {
-            None => self.mailbox.has_result(),
-            Some(pinned) => pinned.revision != Some(self.mailbox.revision()),
-        };
-        if word == self.last_word && !has_news && self.epoch == fork::epoch() {
+        let is_changed = if self.has_news(word) {
+            self.follow(word)?
+        } else {
             let has_ended = self.period.as_ref().is_some_and(|period| !period.contains(&now_ms()));
             if has_ended {
                 self.period = stable_period(&self.live);
             }
-            return Ok(has_ended);
+            has_ended
+        };
+        Ok(std::mem::take(&mut self.has_unreported_change) || is_changed)
+    }
+
+    #[inline]
+    fn has_news(&self, word: u64) -> bool {
+        let has_mail = match &self.pinned {
+            None => self.mailbox.has_result(),
+            Some(pinned) => pinned.revision != Some(self.mailbox.revision()),
+        };
+        word != self.last_word || has_mail || self.epoch != fork::epoch()
+    }
+
+    /// Updates a service whose open requests are all long-lived, so that no new request would. A wrapper calls it at
+    /// the start of an evaluation or read. Returns whether the version has changed; the next request reports that too.
+    #[doc(hidden)]
+    #[inline]
+    pub fn follow_streams(&mut self) -> bool {
+        if !self.progress.has_streamed.load(Ordering::Relaxed) || self.pinned.is_some() {
+            return false;
         }
-        self.follow(word)
+        let word = self.word.as_ref().map_or(0, |word| word.load());
+        let is_changed = self.has_news(word)
+            && self.progress.with_requests(|all| all.has_only_streams()) == Some(true)
+            && self.follow(word).unwrap_or(false);
+        self.has_unreported_change |= is_changed;
+        is_changed
     }
 
     /// Like [`Reader::tick`], but never fails. If a version or a kill switch cannot be loaded, the game keeps its

@@ -254,9 +254,9 @@ impl Reporter {
             let frames = self.progress.take();
             #[expect(clippy::disallowed_methods, reason = "a request is overdue in real time")]
             let taken = self.progress.with_requests(|all| all.take(frames, Instant::now()));
-            let (count, requests) = taken.unwrap_or((frames, [0; 3]));
+            let (count, requests) = taken.unwrap_or((frames, Default::default()));
             let mut last = batches.pop().unwrap_or_default();
-            last.counts.extend(Count::requests(requests));
+            last.counts.extend(requests.counts());
             last.counts.extend(self.pins.iter().rev().take(PINS_MAX).map(|(pin, _)| pin.clone()));
             last.counts.push(Count { kind: Count::ACTIVITY, name: String::new(), count });
             batches.push(last);

@@ -993,9 +993,16 @@ enum cairn_status cairn_request_begin(struct cairn_rules *rules,
                                       struct cairn_request **request);
 
 /**
- * Declares a long poll or a stream, which is never overdue. Accepts null.
+ * Declares a long poll or a stream, which is never overdue. While only such requests are open, `cairn_begin`
+ * updates the rules, and so do other evaluations and reads unless a context is begun. Accepts null.
  */
 void cairn_request_long_lived(struct cairn_request *request);
+
+/**
+ * Records whether the client left before any response. Call it for every request if the server can tell,
+ * because only such requests are compared with the baseline's. Accepts null.
+ */
+void cairn_request_client_left(struct cairn_request *request, bool has_left);
 
 /**
  * Ends and frees a request. Pass false for a failure, such as a status of 500 and up. Accepts null.

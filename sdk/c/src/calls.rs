@@ -124,7 +124,9 @@ pub unsafe extern "C" fn cairn_open_pinned(
         // SAFETY: The output pointer is writable.
         unsafe { pinned.write(null_mut()) };
         // SAFETY: The handle is open or null.
-        let reader = unsafe { handle(rules) }?.reader.pinned()?;
+        let mut rules = unsafe { handle(rules) }?;
+        rules.follow_streams();
+        let reader = rules.reader.pinned()?;
         let opened = Box::new(cairn_rules(Mutex::new(Rules::new(reader)?)));
         // SAFETY: The output pointer is writable.
         unsafe { pinned.write(Box::into_raw(opened)) };

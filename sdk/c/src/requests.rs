@@ -59,12 +59,26 @@ pub unsafe extern "C" fn cairn_request_begin(
     })
 }
 
-/// Declares a long poll or a stream, which is never overdue. Accepts null.
+/// Declares a long poll or a stream, which is never overdue. While only such requests are open, `cairn_begin`
+/// updates the rules, and so do other evaluations and reads unless a context is begun. Accepts null.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_request_long_lived(request: *mut cairn_request) {
     call(|| {
         // SAFETY: The request is open or null.
         unsafe { request.as_mut() }.into_iter().for_each(|request| request.0.set_long_lived());
+        Ok(())
+    });
+}
+
+/// Records whether the client left before any response. Call it for every request if the server can tell,
+/// because only such requests are compared with the baseline's. Accepts null.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_request_client_left(request: *mut cairn_request, has_left: bool) {
+    call(|| {
+        // SAFETY: The request is open or null.
+        unsafe { request.as_mut() }
+            .into_iter()
+            .for_each(|request| request.0.set_client_left(has_left));
         Ok(())
     });
 }

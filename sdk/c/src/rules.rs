@@ -21,6 +21,8 @@ pub struct cairn_rules(pub(crate) Mutex<Rules>);
 pub(crate) struct Rules {
     pub(crate) reader: Reader,
     version: Arc<Version>,
+    /// The version that [`Rules::follow_streams`] last left. The arguments of that call may point into it.
+    left_version: Option<Arc<Version>>,
     /// One context per trigger for loading the bytes of generated code, created on first use.
     contexts: Vec<Option<Context>>,
     /// The context started by `cairn_begin`.
@@ -67,6 +69,7 @@ impl Rules {
             pity: Pity::new(&version),
             reader,
             version,
+            left_version: None,
             contexts: Vec::new(),
             current: None,
             outcome: Outcome::new(),
@@ -82,9 +85,19 @@ impl Rules {
         if !is_changed {
             return false;
         }
-        self.version = self.reader.pin();
+        (self.version, self.left_version) = (self.reader.pin(), None);
         self.reset();
         true
+    }
+
+    /// Updates a service that has only long-lived requests open. A context from `cairn_begin` keeps its version,
+    /// because its result or further rolls may follow.
+    #[inline]
+    pub(crate) fn follow_streams(&mut self) {
+        if self.current.is_none() && self.reader.follow_streams() {
+            self.left_version = Some(std::mem::replace(&mut self.version, self.reader.pin()));
+            self.reset();
+        }
     }
 
     /// Discards the state of the previous version.
@@ -101,6 +114,7 @@ impl Rules {
     }
 
     pub(crate) fn live_version(&mut self) -> cairn_version {
+        self.follow_streams();
         let (agent, agent_run, stale) = match self.reader.agent() {
             Agent::Unknown => (cairn_agent::CAIRN_AGENT_UNKNOWN, 0, Duration::ZERO),
             Agent::Running { run, stale } => (cairn_agent::CAIRN_AGENT_RUNNING, run, stale),
@@ -137,6 +151,7 @@ impl Rules {
         player: u64,
         now_ms: i64,
     ) -> Result<(cairn_value, &str)> {
+        self.follow_streams();
         self.callers.current.hold(&self.version);
         let known = self.version.typed_param_for(name, player, now_ms)?;
         let known =
@@ -151,7 +166,8 @@ impl Rules {
         Ok((answer::value(&self.version, param.name, param.slot.ty, found.value), found.variant))
     }
 
-    pub(crate) fn pin(&self) -> Arc<Version> {
+    pub(crate) fn pin(&mut self) -> Arc<Version> {
+        self.follow_streams();
         Arc::clone(&self.version)
     }
 
@@ -163,7 +179,10 @@ impl Rules {
     pub(crate) fn begin(&mut self, on: &str, now_ms: i64, seed: u64, player: u64) -> Result<()> {
         self.callers.begin();
         // A failure leaves no context, so a game that ignores the status cannot evaluate a stale one.
-        let before = self.current.take();
+        let mut before = self.current.take();
+        let version = Arc::as_ptr(&self.version);
+        self.follow_streams();
+        before.take_if(|_| Arc::as_ptr(&self.version) != version);
         let on = match on.strip_prefix("timer.") {
             Some(timer) => self.version.timer(timer)?,
             None => self.version.trigger(on)?,
@@ -244,6 +263,7 @@ impl Rules {
     /// Loads a player's pity counters, then clears the last result, which `counters` may point into. This is
     /// a separate call so that the borrow ends before the next result is written.
     pub(crate) fn load_misses(&mut self, counters: &[cairn_misses]) -> Result<()> {
+        self.follow_streams();
         self.pity.clear();
         let mut unknown = Vec::new();
         for misses in counters {

@@ -3,8 +3,8 @@
 pub(crate) mod requests;
 
 use std::sync::Mutex;
-use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use crate::fork::{Section, lock};
 use crate::progress::requests::Requests;
@@ -15,6 +15,8 @@ pub(crate) struct Progress {
     /// The latest [`Activity`]. It starts as `Quiet`.
     activity: AtomicU32,
     requests: Mutex<Requests>,
+    /// Whether any request has been long-lived. It spares all other games a lock in each evaluation.
+    pub(crate) has_streamed: AtomicBool,
 }
 
 impl Progress {

@@ -6,10 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use crate::progress::Progress;
-use crate::report::Activity;
+use crate::report::{Activity, RequestCounters as Counters};
 
 /// The default time after which an open [`Request`] is overdue.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,8 +38,8 @@ pub(crate) struct Requests {
     pub(crate) service: Option<Service>,
     last_id: u64,
     open: BTreeMap<u64, Open>,
-    /// Those that have begun, finished and failed since the last report.
-    counts: [u32; 3],
+    /// Those since the last report.
+    pub(crate) counts: Counters,
     /// Whether one has ended in time since then.
     has_progressed: bool,
 }
@@ -54,39 +55,54 @@ impl Requests {
         *self = Requests { service: self.service, last_id: self.last_id, ..Requests::default() };
     }
 
-    pub(crate) fn add(&mut self, counts: [u32; 3]) {
-        self.counts = std::array::from_fn(|at| self.counts[at].saturating_add(counts[at]));
+    /// Returns whether a service without frames has requests open, all of them long-lived. Nothing then updates its rules.
+    pub(crate) fn has_only_streams(&self) -> bool {
+        self.service.is_some_and(|service| !service.has_frames)
+            && !self.open.is_empty()
+            && self.open.values().all(|open| open.is_long_lived)
     }
 
     fn begin(&mut self, now: Instant) -> u64 {
         self.last_id += 1;
         self.open
             .insert(self.last_id, Open { began: now, is_long_lived: false, has_failed: false });
-        self.add([1, 0, 0]);
+        self.counts.increment(Counters::BEGUN);
         self.last_id
     }
 
-    fn end(&mut self, id: u64, is_ok: bool, now: Instant) {
+    fn end(&mut self, id: u64, is_ok: bool, has_client_left: Option<bool>, now: Instant) {
         let Some(open) = self.open.remove(&id).filter(|open| !open.has_failed) else { return };
-        let is_in_time =
-            open.is_long_lived || now.duration_since(open.began) < self.service().timeout;
+        let age = now.duration_since(open.began);
+        let is_in_time = open.is_long_lived || age < self.service().timeout;
         self.has_progressed |= is_in_time;
-        self.add(if is_ok && is_in_time { [0, 1, 0] } else { [0, 0, 1] });
+        let has_finished = is_ok && is_in_time;
+        self.counts.increment(if has_finished { Counters::FINISHED } else { Counters::FAILED });
+        if open.is_long_lived {
+            return self.counts.increment(Counters::LONG_LIVED);
+        }
+        self.counts.increment(Counters::bucket_of(age));
+        if let Some(has_client_left) = has_client_left {
+            self.counts.increment(Counters::WATCHED);
+            if has_client_left && has_finished {
+                self.counts.increment(Counters::ABANDONED);
+            }
+        }
     }
 
     /// Returns the activity to report in place of that of the `frames`, and the counts.
-    pub(crate) fn take(&mut self, frames: u32, now: Instant) -> (u32, [u32; 3]) {
+    pub(crate) fn take(&mut self, frames: u32, now: Instant) -> (u32, Counters) {
         let mut activity = frames;
         if let Some(Service { timeout, has_frames }) = self.service {
-            let (mut overdue_count, mut is_stalling) = (0, false);
+            let mut is_stalling = false;
             for open in self.open.values_mut().filter(|open| !open.is_long_lived) {
                 let age = now.duration_since(open.began);
-                overdue_count +=
-                    u32::from(age >= timeout && !std::mem::replace(&mut open.has_failed, true));
+                if age >= timeout && !std::mem::replace(&mut open.has_failed, true) {
+                    self.counts.increment(Counters::FAILED);
+                    self.counts.increment(Counters::bucket_of(age));
+                }
                 // The agent's patience then ends just as the request is overdue.
                 is_stalling |= age + SILENCE_MAX >= timeout;
             }
-            self.add([0, 0, overdue_count]);
             let has_progressed = std::mem::take(&mut self.has_progressed);
             activity = match frames {
                 _ if frames > Activity::Idle as u32 => frames,
@@ -112,12 +128,20 @@ pub struct Request {
     is_changed: bool,
     is_ok: Option<bool>,
     status: u16,
+    has_client_left: Option<bool>,
 }
 
 impl Request {
     pub(crate) fn begin(progress: &Arc<Progress>, is_changed: bool) -> Request {
         let id = progress.with_requests(|all| all.begin(Instant::now())).unwrap_or(0);
-        Request { progress: Arc::clone(progress), id, is_changed, is_ok: None, status: 0 }
+        Request {
+            progress: Arc::clone(progress),
+            id,
+            is_changed,
+            is_ok: None,
+            status: 0,
+            has_client_left: None,
+        }
     }
 
     /// Returns the result of the [`Reader::update`](crate::Reader::update) at the start of the request.
@@ -136,8 +160,15 @@ impl Request {
         self.is_ok = Some(is_ok);
     }
 
+    /// Records whether the client left before any response. Call it for every request if the server can tell, because
+    /// only such requests are compared with the baseline's.
+    pub fn set_client_left(&mut self, has_left: bool) {
+        self.has_client_left = Some(has_left);
+    }
+
     /// Declares a long poll or a stream, which is never overdue.
     pub fn set_long_lived(&mut self) {
+        self.progress.has_streamed.store(true, Relaxed);
         self.progress
             .with_requests(|all| all.open.get_mut(&self.id).map(|open| open.is_long_lived = true));
     }
@@ -146,7 +177,8 @@ impl Request {
 impl Drop for Request {
     fn drop(&mut self) {
         let is_ok = self.is_ok.unwrap_or(self.status < 500 && !std::thread::panicking());
-        self.progress.with_requests(|all| all.end(self.id, is_ok, Instant::now()));
+        self.progress
+            .with_requests(|all| all.end(self.id, is_ok, self.has_client_left, Instant::now()));
     }
 }
 
@@ -159,8 +191,15 @@ mod tests {
     fn requests_decide_the_activity_and_an_overdue_one_fails_once() {
         let (mut all, start) = (Requests::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        let check = |all: &mut Requests, second, frames: Activity, expected: Activity, counts| {
-            assert_eq!(all.take(frames as u32, at(second)), (expected as u32, counts), "{second}");
+        let check = |all: &mut Requests,
+                     second,
+                     frames: Activity,
+                     expected: Activity,
+                     counts: [u32; 3]| {
+            let (activity, taken) = all.take(frames as u32, at(second));
+            assert_eq!((activity, &taken.0[..3]), (expected as u32, &counts[..]), "{second}");
+            let timed: u32 = taken.0[Counters::bucket_of(Duration::ZERO)..].iter().sum();
+            assert_eq!(timed + taken.0[Counters::LONG_LIVED], counts[1] + counts[2], "{second}");
         };
         check(&mut all, 0, Quiet, Quiet, [0; 3]);
         all.service = Some(Service { timeout: Duration::from_secs(30), has_frames: false });
@@ -169,12 +208,12 @@ mod tests {
         all.open.get_mut(&poll).unwrap().is_long_lived = true;
         check(&mut all, 20, Quiet, Idle, [3, 0, 0]);
         check(&mut all, 21, Active, Quiet, [0; 3]);
-        all.end(quick, false, at(22));
+        all.end(quick, false, None, at(22));
         check(&mut all, 22, Quiet, Active, [0, 0, 1]);
         check(&mut all, 31, Idle, Quiet, [0, 0, 1]);
-        all.end(hung, true, at(40));
+        all.end(hung, true, None, at(40));
         check(&mut all, 40, Quiet, Idle, [0; 3]);
-        all.end(poll, true, at(90));
+        all.end(poll, true, None, at(90));
         check(&mut all, 90, Closed, Closed, [0, 1, 0]);
 
         all.service = Some(Service { timeout: REQUEST_TIMEOUT, has_frames: true });
@@ -182,7 +221,24 @@ mod tests {
         let inherited = all.begin(at(91));
         check(&mut all, 92, Active, Quiet, [1, 0, 0]);
         all.clear();
-        all.end(inherited, true, at(92));
+        all.end(inherited, true, None, at(92));
         check(&mut all, 93, Active, Active, [0; 3]);
+    }
+
+    #[test]
+    fn a_request_is_abandoned_only_if_it_is_neither_failed_nor_long_lived() {
+        for (is_ok, is_long_lived, has_client_left, expected) in [
+            (true, false, Some(true), [1, 1]),
+            (true, false, Some(false), [1, 0]),
+            (true, false, None, [0, 0]),
+            (false, false, Some(true), [1, 0]),
+            (true, true, Some(true), [0, 0]),
+        ] {
+            let (mut all, now) = (Requests::default(), Instant::now());
+            let id = all.begin(now);
+            all.open.get_mut(&id).unwrap().is_long_lived = is_long_lived;
+            all.end(id, is_ok, has_client_left, now);
+            assert_eq!(all.counts.0[Counters::WATCHED..=Counters::ABANDONED], expected);
+        }
     }
 }

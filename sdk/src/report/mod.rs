@@ -9,6 +9,7 @@
 //! everything, so the agent does not need the version that a game runs.
 
 mod loaded;
+mod requests;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,6 +18,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 pub use self::loaded::Loaded;
+pub use self::requests::RequestCounters;
 
 /// The first byte of a frame's body.
 pub const FORMAT: u8 = 1;
@@ -106,14 +108,8 @@ impl Count {
     pub const SCOPE: u8 = 9;
     /// [`Loaded::fault`].
     pub const FAULT: u8 = 10;
-    /// A service's requests that have `begun`, `finished` or `failed`.
+    /// One of a service's [`RequestCounters`], by its name.
     pub const REQUESTS: u8 = 11;
-    const REQUEST_STATES: [&str; 3] = ["begun", "finished", "failed"];
-
-    pub(crate) fn requests(counts: [u32; 3]) -> impl Iterator<Item = Count> {
-        let all = Count::REQUEST_STATES.into_iter().zip(counts).filter(|(_, count)| *count > 0);
-        all.map(|(name, count)| Count { kind: Count::REQUESTS, name: name.to_owned(), count })
-    }
 
     pub(crate) fn pin(digest: Digest, version: &str) -> Count {
         Count { kind: Count::PIN, name: format!("{digest} {version:.64}"), count: 1 }
@@ -230,12 +226,10 @@ impl Report {
         Activity::from_code(stated.count)
     }
 
-    /// The requests that have begun, finished and failed since the previous report.
+    /// The requests since the previous report.
     #[must_use]
-    pub fn requests(&self) -> [u32; 3] {
-        let all = || self.batch.counts.iter().filter(|one| one.kind == Count::REQUESTS);
-        Count::REQUEST_STATES
-            .map(|name| all().find(|one| one.name == name).map_or(0, |one| one.count))
+    pub fn requests(&self) -> RequestCounters {
+        RequestCounters::of(&self.batch.counts)
     }
 
     /// Whether the game has evaluated a rule or rolled loot since its previous report.

@@ -11,7 +11,7 @@ use cairn_merkle::Digest;
 use serde::Serialize;
 
 use super::Packed;
-use crate::report::{Activity, Read};
+use crate::report::{Activity, Read, RequestCounters};
 use crate::{Decision, Emission, ImageBytes, Page};
 
 /// The protocol's name and version in the `Upgrade` header.
@@ -81,8 +81,8 @@ pub enum ClientFrame<'a> {
         version: &'a str,
         /// The message of one failed read, or empty.
         message: String,
-        /// The requests that have begun, finished and failed.
-        requests: [u32; 3],
+        /// The requests of a service.
+        requests: RequestCounters,
     },
 }
 
@@ -143,8 +143,8 @@ pub fn read(kind: u32, body: &[u8], count_max: usize) -> Result<ClientFrame<'_>,
             }
             let version = body.text()?;
             let message = String::from_utf8_lossy(body.name()?).into_owned();
-            // Only a service sends them.
-            let requests = [(); 3].map(|()| body.u32().unwrap_or(0));
+            // Only a service sends them, and it may omit those at the end that are 0.
+            let requests = RequestCounters(std::array::from_fn(|_| body.u32().unwrap_or(0)));
             Ok(ClientFrame::Progress { activity, reads, version, message, requests })
         }
         PARAM => {

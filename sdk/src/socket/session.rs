@@ -128,7 +128,7 @@ impl Session {
                 version.meter.iter().for_each(|meter| meter.add_errors(on, count, &message));
             }
             ClientFrame::Progress { reads, message, requests, .. } => {
-                progress.with_requests(|all| all.add(requests));
+                progress.with_requests(|all| all.counts.add(&requests));
                 for (kind, counts) in Read::ALL.into_iter().zip(reads) {
                     version.meter.iter().for_each(|meter| meter.add_reads(kind, counts, &message));
                 }

@@ -16,7 +16,7 @@ use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 use cairn_types::liveness::{Lag, Liveness, Server};
-use cairn_types::requests::Requests;
+use cairn_types::requests::{RequestLog, RequestRecord};
 use cairn_types::status::{Rejection, Status};
 
 use super::archive::Archiver;
@@ -83,8 +83,7 @@ pub(super) struct Games {
     pub(super) ended: Vec<Server>,
     pub(super) running: Vec<Server>,
     pub(super) probes: Vec<Probe>,
-    /// The services' requests, by the version that was live.
-    pub(super) requests: BTreeMap<Digest, Requests>,
+    pub(super) requests: RequestLog,
     /// The first and the last frame of this agent process.
     pub(super) frames: Option<(Time, Time)>,
     /// A version that no game uses, because all are pinned to an earlier one.
@@ -163,8 +162,16 @@ impl Host for SimHost {
         Liveness { servers, lag, ..Liveness::default() }
     }
 
-    fn requests(&self, _channel: &str, version: Digest) -> Requests {
-        self.games.requests.get(&version).copied().unwrap_or_default()
+    fn requests(&self, _channel: &str, version: Digest) -> BTreeMap<String, RequestRecord> {
+        self.games.requests.programs(version)
+    }
+
+    fn request_periods(
+        &self,
+        _channel: &str,
+        version: Digest,
+    ) -> BTreeMap<String, Vec<RequestRecord>> {
+        self.games.requests.periods(version)
     }
 
     fn key_list(&self) -> Notice {

@@ -4,6 +4,7 @@ pub(crate) mod channel;
 pub(crate) mod deviation;
 pub mod disk;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_core::files::{Integrity, Reloaders};
@@ -14,7 +15,7 @@ use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::reader::{Connections, ReaderState};
-use cairn_types::requests::Requests;
+use cairn_types::requests::RequestRecord;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -96,9 +97,18 @@ pub trait Host {
         Liveness::default()
     }
 
-    /// Returns the requests that a channel's services have counted while a recent version was live.
-    fn requests(&self, _channel: &str, _version: Digest) -> Requests {
-        Requests::default()
+    /// Returns the requests that each of a channel's services has counted while a recent version was live.
+    fn requests(&self, _channel: &str, _version: Digest) -> BTreeMap<String, RequestRecord> {
+        BTreeMap::new()
+    }
+
+    /// Returns the last periods of these requests, the latest first.
+    fn request_periods(
+        &self,
+        _channel: &str,
+        _version: Digest,
+    ) -> BTreeMap<String, Vec<RequestRecord>> {
+        BTreeMap::new()
     }
 
     /// Returns the error rates behind [`Host::failed_gate`].

@@ -10,7 +10,7 @@ use cairn_core::files::Integrity;
 use cairn_core::{Agent, StageFault};
 use cairn_games::{Lengths, Measurements, Observation, RequestCounts, Servers, Tally, Uptimes};
 use cairn_gossip::{Directive, Rollout, Time};
-use cairn_types::requests::Requests;
+use cairn_types::requests::{RequestRecord, Requests};
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
 use super::facts::roster::ERROR_GATE;
@@ -108,10 +108,12 @@ impl Gatekeeper {
         }
         if is_due {
             part.refreshed_at = Some(now);
-            let canary = host.requests(channel, directive.target.digest);
+            let sum =
+                |version| host.requests(channel, version).values().sum::<RequestRecord>().counts;
+            let canary = sum(directive.target.digest);
             part.reported_requests = RequestCounts {
                 canary: canary.since(*part.earlier_requests.get_or_insert(canary)),
-                baseline: host.requests(channel, rollout.baseline.digest),
+                baseline: sum(rollout.baseline.digest),
             };
             let sample = host.error_rates(channel).of(rollout.baseline.digest);
             // Reporting only at each doubling makes a stable node report less and less often.

@@ -1,13 +1,14 @@
 //! The metrics of games: evaluations, errors, rules and drops. [`Counts`] bounds their cardinality.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use cairn_runtime::live::LiveTable;
-use cairn_types::requests::Requests;
+use cairn_types::requests::{Durations, RequestLog, RequestRecord, Requests};
 use cairn_types::traffic::{Counts, Games, Tally};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 
@@ -27,6 +28,9 @@ struct Channel {
     name: String,
     counts: Counts,
     requests: Requests,
+    /// The live version, and each program's requests on it.
+    version: String,
+    programs: BTreeMap<String, RequestRecord>,
     games: Vec<Games>,
 }
 
@@ -38,7 +42,9 @@ impl Collector for GameMetrics {
             Some(Channel {
                 name: live.channel().to_owned(),
                 counts: live.channel_usage()?.totals(),
-                requests: live.channel_usage()?.request_totals(),
+                requests: live.channel_usage()?.read_requests(RequestLog::total),
+                version: live.version().to_owned(),
+                programs: live.channel_usage()?.read_requests(|log| log.programs(live.digest())),
                 games,
             })
         });
@@ -73,6 +79,7 @@ impl Collector for GameMetrics {
                 .map(|(state, count)| ([("channel", &*one.name), ("state", state)], count))
         });
         encode_counters(encoder, ("game_requests", "Requests in the scope of an SDK."), requests)?;
+        encode_durations(encoder, &channels)?;
         for (descriptor, only_stuck) in [
             (("games", "Game processes that are connected through an SDK."), false),
             (("games_stuck", "Game processes that do not follow the live version."), true),
@@ -86,6 +93,44 @@ impl Collector for GameMetrics {
         }
         Ok(())
     }
+}
+
+/// Encodes the durations of each program's requests on the live version, in buckets that double.
+fn encode_durations(encoder: &mut DescriptorEncoder, channels: &[Channel]) -> fmt::Result {
+    let help = "Durations of the requests in the scope of an SDK, without long-lived ones.";
+    let mut metric = encoder.encode_descriptor(
+        "game_request_duration_seconds",
+        help,
+        None,
+        MetricType::Histogram,
+    )?;
+    for Channel { name, version, programs, .. } in channels {
+        for (program, RequestRecord { durations, .. }) in
+            programs.iter().filter(|(_, record)| record.durations.count() > 0)
+        {
+            let end = |bucket: usize| Durations::end_ms(bucket as f64) / 1_000.0;
+            let (mut buckets, mut pending, mut sum) = (Vec::new(), 0_u64, 0.0);
+            for (bucket, count) in durations.buckets().into_iter().enumerate() {
+                // SDKs report no sum, so each request counts with the middle of its bucket.
+                sum += count as f64 * Durations::end_ms(bucket as f64 - 0.5) / 1_000.0;
+                pending = pending.saturating_add(count);
+                if bucket.is_multiple_of(2) {
+                    buckets.push((end(bucket), std::mem::take(&mut pending)));
+                }
+            }
+            buckets.push((f64::MAX, pending));
+            // The encoder writes label values as they are, and a game chooses its program's name.
+            let program = program.replace('\\', "\\\\").replace('"', "\\\"");
+            let labels = [("channel", &**name), ("program", &*program), ("version", &**version)];
+            metric.encode_family(&labels)?.encode_histogram::<NoLabelSet>(
+                sum,
+                durations.count(),
+                &buckets,
+                None,
+            )?;
+        }
+    }
+    Ok(())
 }
 
 fn encode_counters<'a, const N: usize>(

@@ -324,7 +324,8 @@ fn handle_frame(
             session.live().record_errors(trigger, count, &message)
         }
         ClientFrame::Progress { activity, reads, version, message, requests } => {
-            session.live().record_requests(requests);
+            let program = presence.map(Presence::program).unwrap_or_default();
+            session.live().record_requests(&program, &requests);
             if version == session.live().version() {
                 session.live().record_reads(reads, &message);
             }

@@ -1,51 +1,44 @@
-//! The requests that a channel's services report, by the version that was live at the time.
+//! The requests that a channel's services report.
 
-use cairn_merkle::Digest;
-use cairn_types::requests::Requests;
+use std::sync::LazyLock;
+use std::time::Instant;
 
+use cairn_sdk::report::RequestCounters;
+use cairn_types::requests::{RequestLog, RequestRecord};
+
+use super::usage::{NAME_CHARS_MAX, sanitize_prefix};
 use super::{ChannelUsage, Live, LiveTable};
 
-/// The live version, a baseline and a superseded canary.
-const VERSIONS_MAX: usize = 3;
-
-#[derive(Default)]
-pub(super) struct RequestLog {
-    total: Requests,
-    /// The latest first.
-    by_version: Vec<(Digest, Requests)>,
-}
+/// The origin of the times in every [`RequestLog`].
+static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 impl Live {
-    /// Records the requests that have begun, finished and failed since a service's last report.
-    pub fn record_requests(&self, counts: [u32; 3]) {
-        let Some(traffic) = self.traffic.as_ref().filter(|_| counts != [0; 3]) else { return };
-        let [begun, finished, failed] = counts.map(u64::from);
-        let (new, log) = (Requests { begun, finished, failed }, &mut traffic.usage.state().scoped);
-        let known = log.by_version.iter().position(|(version, _)| *version == self.digest());
-        let earlier = known.map(|index| log.by_version.remove(index).1).unwrap_or_default();
-        log.by_version.insert(0, (self.digest(), earlier + new));
-        log.by_version.truncate(VERSIONS_MAX);
-        log.total += new;
+    /// Records a program's requests since its last report.
+    pub fn record_requests(&self, program: &str, counters: &RequestCounters) {
+        let Some(traffic) = &self.traffic else { return };
+        if *counters != RequestCounters::default() {
+            let (program, new) =
+                (sanitize_prefix(program, NAME_CHARS_MAX), RequestRecord::of_counters(&counters.0));
+            let now_ms = START.elapsed().as_millis() as u64;
+            traffic.usage.state().scoped.add(self.digest(), &program, &new, now_ms);
+        }
     }
 }
 
 impl ChannelUsage {
-    /// Returns the services' requests since the agent started.
-    pub fn request_totals(&self) -> Requests {
-        self.state().scoped.total
+    /// Reads the services' requests since the agent started.
+    pub fn read_requests<T>(&self, read: impl FnOnce(&RequestLog) -> T) -> T {
+        read(&self.state().scoped)
     }
 }
 
 impl LiveTable {
-    pub fn requests(&self, channel: &str, version: Digest) -> Requests {
-        let Some(usage) = self.usage.get(channel) else { return Requests::default() };
-        let state = usage.state();
-        state
-            .scoped
-            .by_version
-            .iter()
-            .find(|one| one.0 == version)
-            .map(|one| one.1)
-            .unwrap_or_default()
+    /// Like [`ChannelUsage::read_requests`], and returns the default for a channel that is not served.
+    pub fn read_requests<T: Default>(
+        &self,
+        channel: &str,
+        read: impl FnOnce(&RequestLog) -> T,
+    ) -> T {
+        self.usage.get(channel).map(|usage| usage.read_requests(read)).unwrap_or_default()
     }
 }

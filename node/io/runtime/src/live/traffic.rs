@@ -153,7 +153,7 @@ impl Live {
 
     /// Records the report of a game that evaluates in its own process.
     pub fn record_report(&self, report: Report) {
-        self.record_requests(report.requests());
+        self.record_requests(&report.game.program, &report.requests());
         let Report { game, alarm, batch } = report;
         let alarm = alarm.filter(|(digest, _)| *digest == self.digest()).map(|(_, reason)| {
             let reason = if reason.trim().is_empty() { "no reason given" } else { &reason };

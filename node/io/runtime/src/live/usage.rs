@@ -25,7 +25,7 @@ const STUCK_AFTER: Duration = Duration::from_secs(10);
 /// Maximum number of listed game groups. The rest are merged into one entry.
 const GROUPS_MAX: usize = 8;
 /// Maximum length of a program, SDK or version name.
-const NAME_CHARS_MAX: usize = 64;
+pub(super) const NAME_CHARS_MAX: usize = 64;
 /// Maximum length of the reason why a game cannot load something.
 const FAULT_CHARS_MAX: usize = 512;
 
@@ -50,7 +50,7 @@ pub(super) struct State {
     pub(super) used_triggers: BTreeMap<String, Instant>,
     /// Totals since the agent started.
     pub(super) totals: Counts,
-    pub(super) scoped: super::requests::RequestLog,
+    pub(super) scoped: cairn_types::requests::RequestLog,
     pub(super) sample: Sample,
     pub(super) liveness: LivenessTracker,
 }
@@ -88,6 +88,12 @@ impl Presence {
         let version = game.version.map(|(digest, version)| (digest, name(&version)));
         let game = Game { program: name(&game.program), sdk: name(&game.sdk), version, ..game };
         self.usage.state().games.entry(self.connection).or_default().0 = game;
+    }
+
+    /// Returns the name of the game's program.
+    pub fn program(&self) -> String {
+        let state = self.usage.state();
+        state.games.get(&self.connection).map(|game| game.0.program.clone()).unwrap_or_default()
     }
 
     /// Records that the game evaluates in process, and whether it follows the `--games` directory.

@@ -23,6 +23,10 @@ pub(super) enum Program {
     /// As `Service`, but each worker ends after some requests and is replaced, as with gunicorn's `--max-requests`.
     /// It lasts less than a bake time.
     Recycled,
+    /// As `Service`. All agents but one canary's are of release 0.10, and so report only the sum of their requests.
+    OldAgent,
+    /// As `Service`, with the SDK of release 0.10, which reports no durations and no clients that leave.
+    OldSdk,
 }
 
 /// The fleet and the first step.
@@ -95,6 +99,39 @@ pub(super) enum Incident {
     RollingUpdate,
     /// The hosts without the label always get few requests, so their workers last many bake times.
     QuietBaseline,
+    /// On any version, 3% of the requests fail, and 5% of the clients leave.
+    UsualErrors,
+    /// On any version, 3% fail. The hosts with the label get twelve times the others' traffic, or a twentieth.
+    BusyCanary,
+    QuietCanary,
+    /// Only the hosts with the label also run a shop, which always fails 15%.
+    FailingShop,
+    /// Only the other hosts also run a shop, which always fails.
+    BrokenShop,
+    /// Every host also runs a shop, with a hundredth of its traffic.
+    SmallShop,
+    /// A fifth of the requests take 4 s, and one in a hundred 12 s.
+    SlowEndpoints,
+    /// As `ShortOutage`, for good.
+    LongOutage,
+    /// As `ShortOutage` and `LongOutage`, but requests hang until their clients leave.
+    ShortHang,
+    LongHang,
+    /// As `ShortOutage`, until 15 s before the rollout: on all hosts, or only on those with the label.
+    EarlierOutage,
+    EarlierBurst,
+    /// A host gets one request in three seconds.
+    RareRequests,
+    /// One canary has failed 30% of its requests since before the rollout.
+    FailingHost,
+    /// For 8 s after a host gets the version, requests take twenty times as long, and 5% fail.
+    ColdCache,
+    /// One canary always takes ten times as long.
+    SlowRegion,
+    /// As the harm `Waves`, on any version.
+    UsualWaves,
+    /// Nothing happens, and the pipeline has `--min-requests`.
+    MinRequests,
 }
 
 /// The effect of the new version on a server soon after loading it, on a match in its second half, or on a job.
@@ -124,6 +161,20 @@ pub(super) enum Harm {
     HangTimeout,
     /// They hang for good, and fill a pool of workers, so that no more begin.
     FullPool,
+    /// One endpoint of five fails.
+    FifthFail,
+    /// All of the shop's requests fail.
+    ShopFails,
+    /// Every request takes fifty times as long.
+    Slower,
+    /// Every request takes 4 s, and its client leaves after 3 s.
+    OutlastClient,
+    /// All requests fail for one second in eight.
+    Waves,
+    /// All requests fail, but only in the last step.
+    FailsLast,
+    /// The service fails its readiness check, and gets no more traffic.
+    Unready,
     /// Every host or pod that runs the version vanishes, and is replaced a minute later.
     KillsHost,
     /// As `KillsHost`, on every tenth. None of these has the label.
@@ -139,8 +190,12 @@ pub struct Case {
     pub(super) exit: Exit,
     pub(super) harm: Harm,
     pub(super) incident: Incident,
+    /// Selects the requests of a service.
+    pub(super) seed: u64,
 }
 
+/// Each case of a `Service` has a row for so many seeds, because its result depends on chance.
+const SERVICE_SEEDS: u64 = 5;
 const PROGRAMS: [Program; 6] = {
     use Program::*;
     [Supervised, Unsupervised, Match, WarmMatch, Job, Probed]
@@ -160,7 +215,7 @@ impl Program {
     }
 
     pub(super) fn serves_requests(self) -> bool {
-        matches!(self, Program::Service | Program::Recycled)
+        matches!(self, Program::Service | Program::Recycled | Program::OldAgent | Program::OldSdk)
     }
 }
 
@@ -178,7 +233,26 @@ impl Incident {
 
     pub(super) fn precedes_rollout(self) -> bool {
         use Incident::*;
-        matches!(self, EarlierDeploy | NoPlayers | FullDisk | ToleratedDisk | FullCanary)
+        matches!(
+            self,
+            EarlierDeploy
+                | NoPlayers
+                | FullDisk
+                | ToleratedDisk
+                | FullCanary
+                | EarlierOutage
+                | EarlierBurst
+                | FailingHost
+        )
+    }
+
+    /// Returns whether a host with or without the label also runs a shop.
+    pub(super) fn has_shop(self, has_label: bool) -> bool {
+        match self {
+            Incident::FailingShop => has_label,
+            Incident::BrokenShop => !has_label,
+            _ => self == Incident::SmallShop,
+        }
     }
 
     pub(super) fn is_in_second_step(self) -> bool {
@@ -218,15 +292,7 @@ impl Case {
                 ..*case
             }));
         }
-        for case in places.map(|place| Case::plain(Program::Service, place)) {
-            use {Harm::*, Incident::*};
-            let incidents = [RareFailures, NoPlayers, LongPolls, Burst, ShortOutage];
-            all.extend(incidents.map(|incident| Case { incident, ..case }));
-            all.extend(
-                [AllFail, ThirdFail, HangSome, HangTimeout, FullPool]
-                    .map(|harm| Case { harm, ..case }),
-            );
-        }
+        all.extend(Case::with_services());
         all.extend(Case::with_percentages());
         all.extend(Case::with_silent_canaries());
         all.extend(Case::with_full_disks());
@@ -234,6 +300,70 @@ impl Case {
         all.sort_unstable();
         all.dedup();
         all
+    }
+
+    /// Returns the cases of web services.
+    fn with_services() -> Vec<Case> {
+        use {Harm::*, Incident::*};
+        let with_common_faults = |case: Case| {
+            let incidents = [RareFailures, NoPlayers, LongPolls, Burst, ShortOutage];
+            let harms = [AllFail, ThirdFail, HangSome, HangTimeout, FullPool];
+            [
+                incidents.map(|incident| Case { incident, ..case }),
+                harms.map(|harm| Case { harm, ..case }),
+            ]
+            .concat()
+        };
+        let service = Case::plain(Program::Service, Place::Hosts);
+        let mut cases = with_common_faults(service);
+        cases.extend(with_common_faults(Case { place: Place::Sidecars, ..service }));
+        let incidents = [
+            UsualErrors,
+            BusyCanary,
+            QuietCanary,
+            FailingShop,
+            SlowEndpoints,
+            LongOutage,
+            ShortHang,
+            LongHang,
+            RareRequests,
+            FailingHost,
+            ColdCache,
+            SlowRegion,
+            UsualWaves,
+            MinRequests,
+        ];
+        cases.extend(incidents.map(|incident| Case { incident, ..service }));
+        cases.push(Case { incident: RollingUpdate, exit: Exit::Orderly, ..service });
+        cases.extend(
+            [FifthFail, Slower, OutlastClient, Waves, FailsLast]
+                .map(|harm| Case { harm, ..service }),
+        );
+        let pairs = [
+            (ShopFails, SmallShop),
+            (FifthFail, BrokenShop),
+            (FifthFail, EarlierOutage),
+            (FifthFail, EarlierBurst),
+            (FifthFail, FailingHost),
+            (Slower, SlowRegion),
+            (Unready, MinRequests),
+        ];
+        cases.extend(pairs.map(|(harm, incident)| Case { harm, incident, ..service }));
+        let seeded = cases
+            .into_iter()
+            .flat_map(|case| (0..SERVICE_SEEDS).map(move |seed| Case { seed, ..case }));
+        let older = [Program::OldAgent, Program::OldSdk]
+            .map(|program| with_common_faults(Case { program, ..service }));
+        seeded.chain(older.concat()).collect()
+    }
+
+    /// Returns the step in which neither health nor harm can show, if there is one.
+    pub(super) fn undecidable_step(self) -> Option<u8> {
+        match (self.harm, self.incident) {
+            (Harm::Unready, _) | (_, Incident::LongOutage | Incident::LongHang) => Some(1),
+            (Harm::FailsLast, _) => Some(2),
+            _ => None,
+        }
     }
 
     /// Returns the cases in which the leader replaces canaries.
@@ -326,11 +456,14 @@ impl Case {
         let exit = match program {
             Program::Match | Program::PinnedMatch | Program::WarmMatch => Exit::Orderly,
             Program::Job | Program::Recycled => Exit::Zero,
-            Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
-                Exit::Signal
-            }
+            Program::Supervised
+            | Program::Unsupervised
+            | Program::Probed
+            | Program::Service
+            | Program::OldAgent
+            | Program::OldSdk => Exit::Signal,
         };
-        Case { program, place, exit, incident: Incident::None, harm: Harm::None }
+        Case { program, place, exit, incident: Incident::None, harm: Harm::None, seed: 0 }
     }
 
     fn with_each_fault(self) -> impl Iterator<Item = Case> {
@@ -341,13 +474,14 @@ impl Case {
 
 impl fmt::Display for Case {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Case { program, place, exit, harm, incident } = self;
+        let Case { program, place, exit, harm, incident, seed } = self;
         let place = match place {
             Place::Share { percent, count } => format!("{percent}% of {count}"),
             _ => format!("{place:?}"),
         };
         let [program, exit, harm, incident] = [program as &dyn fmt::Debug, exit, harm, incident]
             .map(|value| format!("{value:?}").replace("None", "-"));
+        let program = if *seed == 0 { program } else { format!("{program}/{seed}") };
         write!(f, "{program:14}{place:10}{exit:9}{harm:14}{incident:15}")
     }
 }

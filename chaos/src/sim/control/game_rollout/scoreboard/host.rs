@@ -21,6 +21,7 @@ const SEATS_PER_HOST: usize = 4;
 const POWER_LOSS: Duration = Duration::from_secs(25);
 const BURST: Duration = Duration::from_secs(4);
 const SHORT_OUTAGE: Duration = Duration::from_secs(20);
+const FOR_GOOD: Duration = Duration::from_secs(86_400);
 const SHORT_PARTITION: Duration = Duration::from_secs(20);
 const LONG_PARTITION: Duration = Duration::from_secs(90);
 /// It ends before a late crash would have come, so that every canary's server is replaced before it crashes.
@@ -44,6 +45,7 @@ pub(super) struct Hosts {
     /// The runs in the first step of the first attempt, by slot and start, and whether each got the version.
     pub(super) first_runs: BTreeMap<(usize, Time), bool>,
     pub(super) is_first_step: bool,
+    pub(super) is_last_step: bool,
 }
 
 impl Hosts {
@@ -55,11 +57,16 @@ impl Hosts {
             Place::Sidecars | Place::Share { .. } => 1 + usize::from(has_job),
         };
         let seat = |slot: usize, index: usize| {
-            let rng = Rng::new(slot as u64, index as u64);
+            let rng = Rng::new(slot as u64 + 1_000 * case.seed, index as u64);
             match (has_job, index) {
                 (true, 0) => Seat::new(Program::Job, case.harm, slot, rng, now.plus(FIRST_JOB)),
                 (true, _) => Seat::new(Program::Supervised, Harm::None, 0, rng, now),
-                (false, _) => Seat::new(case.program, case.harm, slot + index, rng, now),
+                (false, _) => {
+                    let mut seat = Seat::new(case.program, case.harm, slot + index, rng, now);
+                    let has_label = slot < CONTROLLERS + fleet.canaries_count;
+                    seat.is_shop = index == 0 && case.incident.has_shop(has_label);
+                    seat
+                }
             }
         };
         let seats = fleet.cluster.slots();
@@ -72,6 +79,7 @@ impl Hosts {
             has_victim: false,
             first_runs: BTreeMap::new(),
             is_first_step: false,
+            is_last_step: false,
         }
     }
 
@@ -116,8 +124,14 @@ impl Hosts {
         if let Some(process) = &mut fleet.cluster.processes[slot]
             && let Some(live) = process.host.serving.get(CHANNEL)
         {
-            for requests in self.seats[slot].iter_mut().filter_map(|seat| seat.serve(frame)) {
-                *process.host.games.requests.entry(live.digest).or_default() += requests;
+            let served = self.seats[slot].iter_mut().filter_map(|seat| seat.serve(frame));
+            for (name, requests) in served.filter(|(_, requests)| *requests != Default::default()) {
+                process.host.games.requests.add(
+                    live.digest,
+                    name,
+                    &requests,
+                    frame.now.as_millis(),
+                );
             }
         }
         self.report(fleet, slot, frame);
@@ -136,9 +150,13 @@ impl Hosts {
 
     fn frame(&self, fleet: &GameRollout, slot: usize) -> Frame {
         let now = fleet.cluster.world.now;
+        let has_label = slot < CONTROLLERS + fleet.canaries_count;
         let failing_for = match self.case.incident {
             Incident::Burst if slot == CONTROLLERS => BURST,
-            Incident::ShortOutage => SHORT_OUTAGE,
+            Incident::ShortOutage | Incident::ShortHang | Incident::EarlierOutage => SHORT_OUTAGE,
+            Incident::EarlierBurst if has_label => SHORT_OUTAGE,
+            Incident::FailingHost if slot == CONTROLLERS => FOR_GOOD,
+            Incident::LongOutage | Incident::LongHang => FOR_GOOD,
             _ => Duration::ZERO,
         };
         Frame {
@@ -147,8 +165,9 @@ impl Hosts {
             is_failing: self
                 .incident_at
                 .is_some_and(|at| (at..at.plus(failing_for)).contains(&now)),
-            is_quiet: self.case.incident == Incident::QuietBaseline
-                && slot >= CONTROLLERS + fleet.canaries_count,
+            has_label,
+            is_first_canary: slot == CONTROLLERS,
+            is_last_step: self.is_last_step,
             has_players: self.case.incident != Incident::NoPlayers || self.incident_at.is_none(),
             exposure: fleet.served_duration(slot).filter(|_| fleet.target.digest == self.version),
             normal_exit: self.case.exit,

@@ -109,12 +109,14 @@ impl Score {
     }
 
     /// A healthy version must go live. A harmful one must be quarantined in its first step, unless no match can
-    /// show the harm, and must not block the next.
+    /// show the harm, and must not block the next. Where nothing can tell the two apart, each attempt must be held.
     fn is_right(&self) -> bool {
         let Case { program, harm, incident, .. } = self.case;
         let last = self.rerun.unwrap_or(self.first);
         if program.plays_matches() && incident == Incident::NoPlayers {
             last == Outcome::Untested
+        } else if let Some(step) = self.case.undecidable_step() {
+            [self.first, last] == [Outcome::Inconclusive { step }; 2]
         } else if harm == Harm::None {
             last == Outcome::Passed
                 && (incident != Incident::FewPlayers || self.reach <= Some(REACH_MAX))
@@ -183,6 +185,8 @@ impl Pipeline {
     fn run_for(&mut self, period: Duration) {
         for _ in 0..period.as_millis() / FRAME.as_millis() {
             let last = self.fleet.cluster.observer.timeline.writes.last();
+            let rollout = last.and_then(|write| write.directive.rollout.as_ref());
+            self.hosts.is_last_step = rollout.is_some_and(|rollout| rollout.remaining_steps() == 0);
             let step = last
                 .and_then(|write| step_of(&write.directive))
                 .filter(|_| self.reasons.is_empty());

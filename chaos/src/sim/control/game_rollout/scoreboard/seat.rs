@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use cairn_gossip::Time;
 use cairn_types::liveness::{Server, ServerState};
-use cairn_types::requests::Requests;
+use cairn_types::requests::RequestRecord;
 
 use super::super::game::{FRAME, RESTART};
 use super::super::host::is_reached;
 use super::case::{Exit, Harm, Incident, Program};
-use super::service::Service;
+use super::service::{Role, Service};
 use crate::sim::rng::Rng;
 
 const MATCH: (Duration, Duration) = (Duration::from_secs(12), Duration::from_secs(24));
@@ -26,6 +26,8 @@ const WORKER_REQUESTS: (u64, u64) = (100, 200);
 
 pub(super) struct Seat {
     pub(super) program: Program,
+    /// Whether it runs a second service beside the others.
+    pub(super) is_shop: bool,
     harm: Harm,
     /// Selects the victims of a partial harm. It counts up with each match or job.
     turn: usize,
@@ -63,13 +65,14 @@ pub(super) struct Frame {
     pub(super) incident: Incident,
     /// Whether the incident fails all requests on this host.
     pub(super) is_failing: bool,
-    /// Whether this host gets fewer requests than the canaries.
-    pub(super) is_quiet: bool,
+    pub(super) has_label: bool,
+    pub(super) is_first_canary: bool,
+    pub(super) is_last_step: bool,
 }
 
 impl Seat {
     pub(super) fn new(program: Program, harm: Harm, turn: usize, rng: Rng, start: Time) -> Seat {
-        Seat { program, harm, turn, rng, process: None, starts_at: Some(start) }
+        Seat { program, is_shop: false, harm, turn, rng, process: None, starts_at: Some(start) }
     }
 
     /// Returns how the process ends in this frame, if it does.
@@ -113,6 +116,13 @@ impl Seat {
             | Harm::HangSome
             | Harm::HangTimeout
             | Harm::FullPool
+            | Harm::FifthFail
+            | Harm::ShopFails
+            | Harm::Slower
+            | Harm::OutlastClient
+            | Harm::Waves
+            | Harm::FailsLast
+            | Harm::Unready
             | Harm::KillsHost
             | Harm::KillsTenth => None,
             Harm::Signal | Harm::AtStart | Harm::LateSignal => Some(Exit::Signal),
@@ -127,12 +137,24 @@ impl Seat {
         }
     }
 
-    /// Returns a service's requests in this frame.
-    pub(super) fn serve(&mut self, frame: Frame) -> Option<Requests> {
+    fn service_name(&self) -> &'static str {
+        if self.is_shop { "shop" } else { "api" }
+    }
+
+    /// Returns a service's name and its requests in this frame.
+    pub(super) fn serve(&mut self, frame: Frame) -> Option<(&'static str, RequestRecord)> {
         let process = self.process.as_mut().filter(|_| self.program.serves_requests())?;
-        let (requests, is_stalled) = process.service.run_frame(self.harm, frame, &mut self.rng);
+        let role =
+            Role { is_shop: self.is_shop, harm: frame.exposure.map_or(Harm::None, |_| self.harm) };
+        let (requests, is_stalled) = process.service.run_frame(role, frame, &mut self.rng);
         process.hung_at = is_stalled.then(|| process.hung_at.unwrap_or(frame.now));
-        Some(requests)
+        let old = RequestRecord::of_counts(requests.counts);
+        Some(match self.program {
+            // An agent before 0.11 reports only the sum of its programs, as later ones do for a nameless program.
+            Program::OldAgent if frame.is_first_canary || !frame.has_label => ("", old),
+            Program::OldSdk => (self.service_name(), old),
+            _ => (self.service_name(), requests),
+        })
     }
 
     fn start(&mut self, Frame { now, has_players, exposure, .. }: Frame) {
@@ -145,6 +167,8 @@ impl Seat {
             | Program::Unsupervised
             | Program::Probed
             | Program::Service
+            | Program::OldAgent
+            | Program::OldSdk
             | Program::Recycled => None,
         };
         let allocated = match self.program {
@@ -162,7 +186,7 @@ impl Seat {
             length,
             hung_at: None,
             working_since: now,
-            service: Service::default(),
+            service: Service::new(Rng::new(now.0, self.turn as u64)),
             requests_max,
             began_on_version: exposure.is_some(),
         });
@@ -205,7 +229,9 @@ impl Seat {
             Program::Match | Program::PinnedMatch => "arena",
             Program::WarmMatch => "match:arena",
             Program::Job => "export",
-            Program::Service | Program::Recycled => "api",
+            Program::Service | Program::OldAgent | Program::OldSdk | Program::Recycled => {
+                self.service_name()
+            }
             Program::Probed => return None,
         };
         let allocated = process.allocated.filter(|_| has_players);

@@ -1,5 +1,6 @@
 //! The components that the event loop routes between. Each owns its state.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_control::{Facts, Host};
@@ -13,7 +14,7 @@ use cairn_types::error_rate::ErrorCounts;
 use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::reader::{Connections, ReaderState};
-use cairn_types::requests::Requests;
+use cairn_types::requests::RequestRecord;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
@@ -110,8 +111,16 @@ impl Host for Components {
         self.probes.has_unobserved(channel, &self.activator.files)
     }
 
-    fn requests(&self, channel: &str, version: Digest) -> Requests {
-        self.live.requests(channel, version)
+    fn requests(&self, channel: &str, version: Digest) -> BTreeMap<String, RequestRecord> {
+        self.live.read_requests(channel, |log| log.programs(version))
+    }
+
+    fn request_periods(
+        &self,
+        channel: &str,
+        version: Digest,
+    ) -> BTreeMap<String, Vec<RequestRecord>> {
+        self.live.read_requests(channel, |log| log.periods(version))
     }
 
     fn error_rates(&self, channel: &str) -> ErrorCounts {
