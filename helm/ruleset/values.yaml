@@ -22,6 +22,10 @@ maxRefused: ""
 maxP99: ""
 # Hold a step until its canaries have seen this many successful evaluations. Off by default.
 minEvaluations: ""
+# Hold a step until its canaries have answered this many requests. Off by default.
+minRequests: ""
+# Judge requests like failed ones beyond this multiple of their normal 95th percentile, such as 3x. Off by default.
+maxSlowdown: ""
 # Roll back if one of these metric gates, defined in the controllers' settings, is breached.
 gates: []
 # Ignore crashed games, hung games and health probes; the other gates still apply.

@@ -90,6 +90,15 @@ spec:
                       x-kubernetes-int-or-string: true
                       minimum: 1
                       pattern: '^[1-9][0-9]{0,8}$'
+                    minRequests:
+                      description: Hold a step until its canaries have answered this many requests.
+                      x-kubernetes-int-or-string: true
+                      minimum: 1
+                      pattern: '^[1-9][0-9]{0,8}$'
+                    maxSlowdown:
+                      description: Judge requests like failed ones beyond this multiple of their normal 95th percentile, such as 3x.
+                      type: string
+                      pattern: '^(100|[1-9][0-9]?([.][0-9]{1,2})?)x$'
                     gates:
                       description: Roll back if one of these metric gates, defined in the controllers' settings, is breached.
                       type: array

@@ -1,5 +1,5 @@
 {{- $gates := dict }}
-{{- range $name, $value := pick .Values "gates" "manual" "maxFailing" "maxRefused" "maxP99" "minEvaluations" "noGameGates" "onStall" "progressDeadline" }}
+{{- range $name, $value := pick .Values "gates" "manual" "maxFailing" "maxRefused" "maxP99" "maxSlowdown" "minEvaluations" "minRequests" "noGameGates" "onStall" "progressDeadline" }}
   {{- /* A count of 0 is a value, so `if $value` would not do. */}}
   {{- if not (has (toJson $value) (list "null" "false" "[]" `""`)) }}
     {{- $_ := set $gates $name $value }}

@@ -12,6 +12,7 @@ use cairn_types::channels::{
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::requests::{RequestStats, ServiceStats};
 use cairn_types::text::sanitize;
 
 use super::wait::Wait;
@@ -59,9 +60,28 @@ pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                     reason.unwrap_or_default()
                 ));
             }
+            if !progress.services.is_empty() {
+                output::line(&services(&progress.services));
+            }
         }
     }
     Ok(Exit::Ok)
+}
+
+/// Returns a table of each program's requests, the canaries' above the baseline's.
+fn services(all: &[ServiceStats]) -> String {
+    let names = Vec::from_iter(all.iter().map(|service| sanitize(&service.program)));
+    let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    let row = |name: &str, side: &str, cells: [String; 5]| {
+        let cells = cells.map(|cell| format!("{cell:>11}")).concat();
+        format!("  {name:width$}  {side:8}{cells}")
+    };
+    let mut lines = vec![row("", "", RequestStats::HEADINGS.map(str::to_owned))];
+    for (service, name) in all.iter().zip(&names) {
+        lines.push(row(name, "canaries", service.canaries.cells()));
+        lines.push(row("", "baseline", service.baseline.cells()));
+    }
+    lines.join("\n")
 }
 
 pub(super) async fn fetch(client: &Client, channel: &str) -> Result<Progress, Failure> {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cairn_control::command::gates::{Failing, GateOptions, OnStall, deadline_ms, evaluations};
+use cairn_control::command::gates::{Failing, GateOptions, OnStall, deadline_ms, minimum};
 use cairn_control::command::plan;
-use cairn_gossip::rollout::{Share, gate_name, metric_gates};
+use cairn_gossip::rollout::{Share, Slowdown, gate_name, metric_gates};
 use cairn_gossip::{RolloutStrategy, Step};
 use cairn_types::duration;
 use cairn_types::failure::Failure;
@@ -34,8 +34,15 @@ pub struct StepArgs {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     max_p99: Option<Duration>,
     /// Hold a step until its canaries have seen this many successful evaluations
-    #[arg(long, value_name = "COUNT", value_parser = evaluations)]
+    #[arg(long, value_name = "COUNT", value_parser = minimum)]
     min_evaluations: Option<u32>,
+    /// Hold a step until its canaries have answered this many requests in an SDK's request scope
+    #[arg(long, value_name = "COUNT", value_parser = minimum)]
+    min_requests: Option<u32>,
+    /// Count a service's request as slow beyond this multiple of its normal 95th percentile, such as 3x, and judge
+    /// slow requests like failed ones
+    #[arg(long, value_name = "FACTOR")]
+    max_slowdown: Option<Slowdown>,
     /// Roll back if this metric gate, defined in the controllers' settings, is breached (repeatable)
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = gate_name)]
     gate: Vec<String>,
@@ -97,6 +104,8 @@ impl StepArgs {
             max_refused: self.max_refused,
             max_p99: self.max_p99,
             min_evaluations: self.min_evaluations,
+            min_requests: self.min_requests,
+            max_slowdown: self.max_slowdown,
             no_game_gates: self.no_game_gates.then_some(true),
             metric_gates: (!self.gate.is_empty()).then(|| self.gate.iter().cloned().collect()),
             progress_deadline_ms: self.progress_deadline,
@@ -112,6 +121,8 @@ impl StepArgs {
             (self.max_refused.is_some(), "--max-refused"),
             (self.max_p99.is_some(), "--max-p99"),
             (self.min_evaluations.is_some(), "--min-evaluations"),
+            (self.min_requests.is_some(), "--min-requests"),
+            (self.max_slowdown.is_some(), "--max-slowdown"),
             (!self.gate.is_empty(), "--gate"),
             (self.no_game_gates, "--no-game-gates"),
             (self.progress_deadline.is_some(), "--progress-deadline"),

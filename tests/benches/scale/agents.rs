@@ -32,6 +32,7 @@ const PAUSE: Duration = Duration::from_secs(30);
 
 struct Agents {
     games: Games,
+    has_services: bool,
     fleet: Fleet,
     operator: Operator,
     events: Events,
@@ -58,6 +59,7 @@ pub(crate) async fn run(
     let operator = Operator::new(&fleet, meter.timeout).await?;
     let mut agents = Agents {
         games: Games::default(),
+        has_services: options.services,
         fleet,
         operator,
         events: Events::default(),
@@ -86,7 +88,7 @@ impl Agents {
                 let joined = self.join(meter).await;
                 meter.conclude(phase, joined);
                 self.release_once("first release", "", meter).await?;
-                self.games = Games::start(&self.fleet);
+                self.games = Games::start(&self.fleet, self.has_services);
                 sleep(GAMES_START).await;
                 Ok(())
             }

@@ -66,6 +66,9 @@ struct Options {
     /// Seconds after which a command or a wait times out
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(10..=3600))]
     timeout: u64,
+    /// Let every game answer requests, as a web service does
+    #[arg(long)]
+    services: bool,
     /// After each phase, print the gossip bytes by kind of frame
     #[arg(long)]
     frames: bool,

@@ -61,7 +61,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
         Limit::new(
             "small-sample",
             PASSES,
-            "A version that crashes only some runs can pass by chance",
+            "A version that crashes or hangs only some runs can pass by chance",
         ),
         is_small_sample,
     ),

@@ -28,6 +28,8 @@ const UNREPORTED: u16 = 16;
 const REVISION: u16 = 18;
 const SPARES_FIRST: u16 = 20;
 const OPTIONAL_ON_STALL: u16 = 22;
+const REQUESTS_MIN: u16 = 24;
+const SLOWDOWN_MAX: u16 = 26;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -67,6 +69,8 @@ impl Extensions {
             field(REVISION, self.lineage.revision.as_ref()),
             field(SPARES_FIRST, self.spares_first.then_some(())),
             field(OPTIONAL_ON_STALL, on_stall(true)),
+            field(REQUESTS_MIN, self.limits.requests_min),
+            field(SLOWDOWN_MAX, self.limits.slowdown_max),
         ]
         .into_iter()
         .flatten()
@@ -104,6 +108,8 @@ impl Extensions {
                     found.limits.rolls_back_on_stall = true;
                     found.is_on_stall_optional = true;
                 }
+                REQUESTS_MIN => found.limits.requests_min = Some(value(subject, bytes)?),
+                SLOWDOWN_MAX => found.limits.slowdown_max = Some(value(subject, bytes)?),
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");
@@ -147,6 +153,17 @@ mod tests {
         assert_eq!(with(100).as_ref(), Ok(&known));
         assert!(with(101).unwrap_err().to_string().contains("field 101"));
         assert!(with(WIDENED).unwrap_err().to_string().contains("out of order"));
+    }
+
+    #[test]
+    fn the_limits_on_requests_keep_their_tags_and_encodings() {
+        let slowdown_max = Some(crate::rollout::Slowdown(300));
+        let limits = Limits { requests_min: Some(500), slowdown_max, ..Limits::default() };
+        let known = Extensions { limits, ..Extensions::default() };
+        let golden =
+            vec![(24, Bytes::from_static(&[0xf4, 3])), (26, Bytes::from_static(&[0xac, 2]))];
+        assert_eq!(known.encode(), golden);
+        assert_eq!(Extensions::decode("directive", &golden), Ok(known));
     }
 
     #[test]

@@ -126,6 +126,48 @@ pub struct Limits {
     pub metric_gates: BTreeSet<String>,
     /// Whether the leader rolls back a step that is stalled.
     pub rolls_back_on_stall: bool,
+    /// Minimum total of requests that a step's canaries answer before the step passes.
+    pub requests_min: Option<u32>,
+    /// The multiple of its normal 95th percentile beyond which a request is slow.
+    pub slowdown_max: Option<Slowdown>,
+}
+
+impl Limits {
+    /// Returns whether it has a limit that releases before 0.11 skip.
+    #[must_use]
+    pub fn limits_requests(&self) -> bool {
+        self.requests_min.is_some() || self.slowdown_max.is_some()
+    }
+}
+
+/// A factor in percent, written as a multiple with at most two decimals.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Slowdown(pub u16);
+
+impl Slowdown {
+    #[must_use]
+    pub fn factor(self) -> f64 {
+        f64::from(self.0) / 100.0
+    }
+}
+
+impl fmt::Display for Slowdown {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}x", Share(self.0))
+    }
+}
+
+impl FromStr for Slowdown {
+    type Err = String;
+
+    /// Parses `3x` or `1.5x`. The `x` is optional.
+    fn from_str(text: &str) -> Result<Slowdown, String> {
+        let number = text.strip_suffix('x').unwrap_or(text);
+        match number.parse() {
+            Ok(Share(percent @ 100..)) if !number.ends_with('%') => Ok(Slowdown(percent)),
+            _ => Err(format!("`{text}` is not a factor; write 1x to 100x, as in 3x or 2.5x")),
+        }
+    }
 }
 
 /// Validates the name of a metric gate.
@@ -379,9 +421,12 @@ impl Directive {
             Some(current) => {
                 let mut expected =
                     Rollout { step: current.step, widened: current.widened, ..planned.clone() };
-                // A leader that was downgraded during the rollout drops the field.
+                // A leader that was downgraded during the rollout drops the fields that it does not know.
                 if plan.is_on_stall_optional {
                     expected.limits.rolls_back_on_stall = self.is_on_stall_optional;
+                }
+                if !current.limits.limits_requests() {
+                    (expected.limits.requests_min, expected.limits.slowdown_max) = (None, None);
                 }
                 let steps = current.step.checked_sub(planned.step);
                 let is_reached = steps.is_some_and(|steps| spans(steps.into()))
@@ -558,6 +603,33 @@ mod tests {
             {
                 assert_eq!(next.check_plan(plan), Ok(()), "{action:?}");
             }
+        }
+    }
+
+    #[test]
+    fn agents_that_skip_the_limits_on_requests_agree_with_those_that_read_them() {
+        let mut plan = Directive { format: EXTENDED_FORMAT, ..plan() };
+        let limits = &mut plan.rollout.as_mut().unwrap().limits;
+        (limits.requests_min, limits.slowdown_max) = (Some(500), Some(Slowdown(300)));
+        let skip = |one: &Directive| {
+            postcard::take_from_bytes::<Directive>(&one.encode().unwrap()).unwrap().0
+        };
+        let mut next = successor(&plan, RolloutAction::Advance);
+        for (next, plan) in [(&next, &plan), (&skip(&next), &skip(&plan)), (&skip(&next), &plan)] {
+            assert_eq!(next.check_plan(plan), Ok(()));
+        }
+        next.rollout.as_mut().unwrap().limits.requests_min = Some(1);
+        assert!(next.check_plan(&plan).is_err());
+    }
+
+    #[test]
+    fn a_slowdown_is_a_factor_from_1_to_100() {
+        for text in ["1x", "2.5x", "100x"] {
+            assert_eq!(text.parse::<Slowdown>().unwrap().to_string(), text);
+        }
+        assert_eq!("3".parse(), Ok(Slowdown(300)));
+        for text in ["", "x", "0.5x", "101x", "-3x", "3%", "NaN", "1.234x"] {
+            assert!(text.parse::<Slowdown>().is_err(), "{text}");
         }
     }
 

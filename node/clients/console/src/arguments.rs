@@ -46,6 +46,7 @@ pub fn form_args(
             if snapshot.version().is_some() && field("how") != Some("once") {
                 args.push(format!("--steps={}", field("steps").unwrap_or(STEPS)));
                 args.push(format!("--bake={}", field("bake").unwrap_or(BAKE)));
+                args.extend(["min-requests", "max-slowdown"].into_iter().filter_map(option));
             }
             args.extend(field("override").map(|_| "--override".to_owned()));
             args.extend(field("allow-breaking").map(|_| "--allow-breaking".to_owned()));

@@ -238,6 +238,17 @@ impl Form<'_> {
                         label for="bake" { "Bake time per step" }
                         input id="bake" name="bake" value=(field_or("bake", BAKE));
                     }
+                    details open[!self.field("min-requests").is_empty() || !self.field("max-slowdown").is_empty()] {
+                        summary { "Limits for web services" }
+                        p {
+                            label for="min-requests" { "Requests that each step must answer (optional)" }
+                            input id="min-requests" name="min-requests" inputmode="numeric" placeholder="such as 1000" value=(self.field("min-requests"));
+                        }
+                        p {
+                            label for="max-slowdown" { "Slowdown that fails a step (optional)" }
+                            input id="max-slowdown" name="max-slowdown" placeholder="such as 3x" value=(self.field("max-slowdown"));
+                        }
+                    }
                     p {
                         input type="radio" id="how-once" name="how" value="once" checked[!is_staged];
                         label class="inline" for="how-once" { " to all nodes at once" }

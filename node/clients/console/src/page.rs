@@ -2,6 +2,7 @@
 
 use cairn_client::escape;
 use cairn_types::kills::KILL_PREFIX;
+use cairn_types::requests::{RequestStats, ServiceStats};
 use cairn_types::text::sanitize;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
@@ -327,6 +328,23 @@ fn problem_item(problem: &Problem, now_ms: u64) -> Markup {
     }
 }
 
+/// Shows each program's requests. A column for each side keeps the table narrow enough for a phone.
+fn services(all: &[ServiceStats]) -> Markup {
+    html! {
+        @for service in all {
+            table class="service" {
+                thead { tr { th { (service.program) } th { "canaries" } th { "baseline" } } }
+                tbody {
+                    @let cells = service.canaries.cells().into_iter().zip(service.baseline.cells());
+                    @for (heading, (canaries, baseline)) in RequestStats::HEADINGS.into_iter().zip(cells) {
+                        tr { th scope="row" { (heading) } td { (canaries) } td { (baseline) } }
+                    }
+                }
+            }
+        }
+    }
+}
+
 fn release(release: Option<&Release>) -> Markup {
     let Some(release) = release else { return html! {} };
     html! {
@@ -355,6 +373,7 @@ fn release(release: Option<&Release>) -> Markup {
                     " healthy for " (format_duration(healthy_ms)) " of " (format_duration(release.bake_ms))
                 }
             }
+            (services(&release.services))
             p class="soft" {
                 "The other nodes stay on " (release.from) ". "
                 @for gate in &release.gates { (gate) " " }

@@ -92,10 +92,21 @@ fn staged_rollout(rollout: &Rollout, progress: Option<&Progress>, members: &[Nod
         format!("p99 evaluation latency limit: {max}.")
     });
     let traffic = rollout.evaluations_min.map(|min| format!("Each step needs {min} evaluations."));
+    let requests = rollout.requests_min.map(|min| format!("Each step needs {min} requests."));
+    let slowdown = rollout
+        .slowdown_max
+        .map(|max| format!("A request is slow beyond {max} its normal 95th percentile."));
     let games = rollout.ignores_games.then(|| "The game gates are off.".to_owned());
     let stall = rollout.rolls_back_on_stall.then(|| "A stalled step is rolled back.".to_owned());
     let metrics = rollout.metric_gates.iter().map(|name| format!("Metric gate: {name}."));
-    let optional = p99.into_iter().chain(traffic).chain(games).chain(stall).chain(metrics);
+    let optional = p99
+        .into_iter()
+        .chain(traffic)
+        .chain(requests)
+        .chain(slowdown)
+        .chain(games)
+        .chain(stall)
+        .chain(metrics);
     Release {
         from: rollout.from.version.clone(),
         steps: rollout.steps.clone(),
@@ -106,6 +117,7 @@ fn staged_rollout(rollout: &Rollout, progress: Option<&Progress>, members: &[Nod
         fails: progress.is_some_and(|progress| progress.state == StepState::Failed),
         detail: progress.map(|progress| progress.detail.clone()).unwrap_or_default(),
         gates: [may_fail, error_rate].into_iter().chain(optional).collect(),
+        services: progress.map(|progress| progress.services.clone()).unwrap_or_default(),
         ..Release::default()
     }
 }

@@ -133,6 +133,8 @@ fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
     responses.channel.rollout = Some(Rollout {
         failing_share: None,
         evaluations_min: None,
+        requests_min: None,
+        slowdown_max: None,
         ignores_games: false,
         rolls_back_on_stall: false,
         metric_gates: Vec::new(),
@@ -163,6 +165,7 @@ fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
         }
     }
     responses.progress = Some(Progress {
+        services: Vec::new(),
         stalled: false,
         channel: HUNT.to_owned(),
         generation: 8,

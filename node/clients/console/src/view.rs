@@ -132,6 +132,9 @@ pub struct Release {
     pub detail: String,
     /// Descriptions of the health gates.
     pub gates: Vec<String>,
+    /// The programs that use the request scope.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<cairn_types::requests::ServiceStats>,
     /// Whether a leader can advance and roll back the rollout.
     #[serde(rename = "moves_itself")]
     pub automatic: bool,

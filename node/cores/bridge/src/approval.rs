@@ -66,6 +66,8 @@ fn flags(
         ("max-refused", Some(percent(gates.error_rate_max))),
         ("max-p99", gates.p99_us_max.map(|us| millis(us.div_ceil(1_000)))),
         ("min-evaluations", limits.evaluations_min.map(|count| count.to_string())),
+        ("min-requests", limits.requests_min.map(|count| count.to_string())),
+        ("max-slowdown", limits.slowdown_max.map(|factor| factor.to_string())),
         ("progress-deadline", limits.progress_deadline_ms.map(millis)),
         ("on-stall", limits.rolls_back_on_stall.then(|| "rollback".to_owned())),
     ];

@@ -84,6 +84,7 @@ fn report(flags: u16) -> Report {
             integrity: Default::default(),
             requests: Default::default(),
             uptimes: Default::default(),
+            services: Default::default(),
         }],
         kills: 305,
         addr: "game-1:7601".into(),
@@ -435,6 +436,26 @@ fn report_with_hangs() {
     let counts = report.runs.values_mut().flat_map(Runs::counts_mut).last().unwrap();
     counts.hangs = cairn_games::Hangs { hung: 205, steady: 206 };
     let bytes = golden("report-hangs.bin", &report.clone().encode(false));
+    assert!(bytes.starts_with(&released));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_services() {
+    let record = |first: u32| {
+        cairn_types::requests::RequestRecord::of_counters(&std::array::from_fn(|at| match at {
+            ..6 => (first + 6 - at as u32) * 100,
+            14..17 => first + at as u32,
+            _ => 0,
+        }))
+    };
+    let counts =
+        cairn_games::ServiceCounts { canary: record(10), baseline: record(20), recent: record(30) };
+    let mut report =
+        Report { level: 9, rollouts: vec![report(0).rollouts.remove(0)], ..Report::default() };
+    let released = report.clone().encode(false);
+    report.rollouts[0].services = [("api".into(), counts)].into();
+    let bytes = golden("report-services.bin", &report.clone().encode(false));
     assert!(bytes.starts_with(&released));
     assert_eq!(Report::decode(&bytes), Some(report));
 }

@@ -73,6 +73,9 @@ pub(crate) const RECONNECT_MAX: Duration = Duration::from_secs(10);
 /// The time in which the baseline's hosts report an outage. No suspicion is confirmed sooner, so more delays every
 /// such failure. The value is a guess.
 pub(crate) const OUTAGE_REPORT_SKEW: Duration = Duration::from_secs(5);
+/// The longest wait for a canary's next requests, once those of the others show no symptom. It must exceed the
+/// reporting interval of a large fleet; the value is otherwise a guess.
+pub(crate) const RECOVERY_WAIT_MAX: Duration = Duration::from_secs(30);
 /// A confirmed harm is over after this time without a crash, even if too few runs end to show it. The value is a
 /// guess.
 pub(crate) const HARM_TTL: Duration = Duration::from_secs(3_600);

@@ -8,11 +8,13 @@ use axum::http::StatusCode;
 use cairn_gossip::directive::{Kind, Target};
 pub use cairn_gossip::directive::{NO_MATCH_PLAYED, lacks_matches};
 use cairn_gossip::rollout::FULL_SHARE;
+use cairn_gossip::rollout::Slowdown;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::problem::Problem;
+use crate::requests::ServiceStats;
 use crate::signers::Authorship;
 pub use crate::signers::Signer;
 
@@ -276,6 +278,12 @@ pub struct Rollout {
     pub progress_deadline_ms: Option<u32>,
     /// The successful evaluations that a step's canaries must see before it passes.
     pub evaluations_min: Option<u32>,
+    /// The requests that a step's canaries must answer before it passes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests_min: Option<u32>,
+    /// A request is slow beyond this percentage of its normal 95th percentile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slowdown_max: Option<Slowdown>,
     /// Whether the health checks on the canaries' game processes are disabled.
     #[serde(default)]
     pub ignores_games: bool,
@@ -307,6 +315,8 @@ impl From<&cairn_gossip::Rollout> for Rollout {
             failing_share: rollout.limits.failing_share,
             progress_deadline_ms: rollout.limits.progress_deadline_ms,
             evaluations_min: rollout.limits.evaluations_min,
+            requests_min: rollout.limits.requests_min,
+            slowdown_max: rollout.limits.slowdown_max,
             ignores_games: rollout.limits.ignores_games,
             metric_gates: rollout.limits.metric_gates.iter().cloned().collect(),
             rolls_back_on_stall: rollout.limits.rolls_back_on_stall,
@@ -331,6 +341,8 @@ impl Rollout {
                 failing_share: self.failing_share,
                 progress_deadline_ms: self.progress_deadline_ms,
                 evaluations_min: self.evaluations_min,
+                requests_min: self.requests_min,
+                slowdown_max: self.slowdown_max,
                 ignores_games: self.ignores_games,
                 metric_gates: self.metric_gates.iter().cloned().collect(),
                 rolls_back_on_stall: self.rolls_back_on_stall,
@@ -504,6 +516,9 @@ pub struct Progress {
     pub stalled: bool,
     /// Every live node of the channel.
     pub nodes: Vec<Node>,
+    /// The programs that use the request scope.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceStats>,
 }
 
 /// The state of a rollout's current step.

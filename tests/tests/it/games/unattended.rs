@@ -41,6 +41,9 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     edit("weight = 2 ", "weight = 3 ").await?;
     let night = job.env("DEADLINE", "1s").exits(exit::ROLLED_BACK, "next 2.0.0 test").await?;
     ensure!(night.matches("error: 2.0.0 was rolled back").count() == 2, "{night}");
+    let service = job.env("DEADLINE", "1s").env("REQUESTS", "5").env("SLOWDOWN", "3x");
+    let idle = service.exits(exit::ROLLED_BACK, "next 2.0.0 test").await?;
+    assert_contains(&idle, &["0 of 5 requests", "--max-slowdown lacks durations"])?;
     assert_contains(&night, &["no commit is known for the live version 1.0.0"])?;
     cluster.await_live(PROD, "1.0.0").await?;
 

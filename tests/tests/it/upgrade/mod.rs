@@ -11,6 +11,7 @@ mod loot;
 mod monthly;
 mod release;
 mod replacement;
+mod requests;
 mod revocation;
 mod scopes;
 mod targeting;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_bridge::Report;
-use cairn_control::command::gates::{GateOptions, deadline_ms, evaluations};
+use cairn_control::command::gates::{GateOptions, deadline_ms, minimum};
 use cairn_control::command::plan;
 use cairn_gossip::RolloutStrategy;
 use cairn_gossip::rollout::metric_gates;
@@ -68,7 +68,9 @@ fn set_gate(options: &mut GateOptions, name: &str, value: &Value) -> Result<(), 
         "maxFailing" => options.max_failing = Some(text.parse()?),
         "maxRefused" => options.max_refused = Some(text.parse()?),
         "maxP99" => options.max_p99 = Some(duration::parse(&text)?),
-        "minEvaluations" => options.min_evaluations = Some(evaluations(&text)?),
+        "minEvaluations" => options.min_evaluations = Some(minimum(&text)?),
+        "minRequests" => options.min_requests = Some(minimum(&text)?),
+        "maxSlowdown" => options.max_slowdown = Some(text.parse()?),
         "noGameGates" => {
             options.no_game_gates = Some(value.as_bool().ok_or("write true or false")?)
         }

@@ -78,6 +78,8 @@ fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, 
         Some("minEvaluations") if let Some(min) = gates.min_evaluations => {
             format!("minEvaluations: {min}")
         }
+        Some("minRequests") if let Some(min) = gates.min_requests => format!("minRequests: {min}"),
+        Some("maxSlowdown") if let Some(max) = gates.max_slowdown => format!("maxSlowdown: {max}"),
         Some("noGameGates") if let Some(off) = gates.no_game_gates => format!("noGameGates: {off}"),
         Some("gates") if let Some(names) = &gates.metric_gates => {
             format!("gates: {}", serde_json::json!(names))

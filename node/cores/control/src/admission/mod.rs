@@ -381,6 +381,9 @@ impl ChannelView {
                 old if old.rolls_back_on_stall && !rollout.limits.rolls_back_on_stall => {
                     "--on-stall; use Cairn 0.7 or later"
                 }
+                old if old.limits_requests() && !rollout.limits.limits_requests() => {
+                    "--max-slowdown or --min-requests; use Cairn 0.11 or later"
+                }
                 _ => return Ok(()),
             };
             return Err(Refusal::Invalid(format!("it would drop the rollout's {reason}")));

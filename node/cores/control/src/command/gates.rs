@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use cairn_gossip::RolloutStrategy;
-use cairn_gossip::rollout::Share;
+use cairn_gossip::rollout::{Share, Slowdown};
 use cairn_types::duration;
 
 /// The gates that a user has set. `None` keeps the value of the strategy that they are applied to.
@@ -22,6 +22,10 @@ pub struct GateOptions {
     pub max_p99: Option<Duration>,
     /// The successful evaluations that a step's canaries must see.
     pub min_evaluations: Option<u32>,
+    /// The requests that a step's canaries must answer.
+    pub min_requests: Option<u32>,
+    /// The multiple of its normal 95th percentile beyond which a request is slow.
+    pub max_slowdown: Option<Slowdown>,
     /// Whether crashed games, hung games and health probes are ignored.
     pub no_game_gates: Option<bool>,
     /// The names of the gates on external metrics.
@@ -52,6 +56,8 @@ impl GateOptions {
             limits.metric_gates.clone_from(names);
         }
         limits.evaluations_min = self.min_evaluations.or(limits.evaluations_min);
+        limits.requests_min = self.min_requests.or(limits.requests_min);
+        limits.slowdown_max = self.max_slowdown.or(limits.slowdown_max);
         limits.ignores_games = self.no_game_gates.unwrap_or(limits.ignores_games);
         limits.progress_deadline_ms = self.progress_deadline_ms.or(limits.progress_deadline_ms);
         limits.rolls_back_on_stall =
@@ -115,8 +121,8 @@ impl fmt::Display for Failing {
     }
 }
 
-/// Parses a minimum number of evaluations, which must be positive.
-pub fn evaluations(text: &str) -> Result<u32, String> {
+/// Parses a minimum number of evaluations or requests, which must be positive.
+pub fn minimum(text: &str) -> Result<u32, String> {
     let count = text.parse().ok().filter(|count| *count > 0);
     count.ok_or_else(|| format!("write a whole number from 1 to {}", u32::MAX))
 }

@@ -122,6 +122,9 @@ pub fn rollout(
             Failure::usage(message).hint("give fewer steps; the last one, 100%, counts too")
         );
     }
+    if limits.limits_requests() {
+        check_controllers(status)?;
+    }
     steps.iter().try_for_each(|step| check_step(step, &candidates, &current.channel))?;
     let nodes: Vec<NodeId> = candidates.iter().filter_map(|one| one.node.parse().ok()).collect();
     // Salts stay below 2^53, which JSON can carry.
@@ -147,6 +150,20 @@ fn candidates<'a>(status: &'a Status, channel: &str) -> Vec<Candidate<'a>> {
         labels: member.labels.as_deref(),
     });
     own.into_iter().chain(others).collect()
+}
+
+/// Checks that no leader would skip the limits on requests. Other agents need not know them.
+fn check_controllers(status: &Status) -> Result<(), Failure> {
+    let own = [status.name.clone()];
+    let older = status.coordinator.controllers_before_0_11.as_deref().unwrap_or(&own);
+    if older.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "--max-slowdown and --min-requests need Cairn 0.11 on every controller; not upgraded yet: {}",
+        cairn_types::text::name_list(older)
+    );
+    Err(Failure::usage(message).hint("upgrade them, or roll out without these limits"))
 }
 
 fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Result<(), Failure> {

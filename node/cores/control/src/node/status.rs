@@ -21,7 +21,7 @@ use crate::fleet::{Member, members};
 use crate::health::blockers;
 use crate::host::Host;
 use crate::host::channel;
-use crate::report::{LEVEL, LEVEL_GAMES, LEVEL_RUNS, LEVEL_SERVERS, Report};
+use crate::report::{LEVEL, LEVEL_GAMES, LEVEL_REQUESTS, LEVEL_RUNS, LEVEL_SERVERS, Report};
 use crate::startup::recovery::Start;
 use crate::timing::AHEAD_GRACE;
 
@@ -78,6 +78,8 @@ impl Control {
             ..base
         };
         status.coordinator.checks_games = !self.fleet.below(LEVEL_GAMES).any(Member::is_controller);
+        let older = self.fleet.below(LEVEL_REQUESTS).filter(|member| member.is_controller());
+        status.coordinator.controllers_before_0_11 = Some(older.map(Member::name).collect());
         status.members.extend(self.startup.discovery.missing_members(waited));
         status.findings.extend(not_durable);
         self.add_findings(&mut status, core.replica(), host, now);
@@ -307,6 +309,7 @@ impl Control {
                 ),
                 stalled: false,
                 nodes: Vec::new(),
+                services: Vec::new(),
             }
         })
     }

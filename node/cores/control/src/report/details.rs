@@ -106,6 +106,7 @@ fn without_details(new: &Report, old: &Report) -> Option<Report> {
         part.measured.baseline = lower_bound(*baseline, part.measured.baseline)?;
         part.lengths = known.map(|known| known.lengths).unwrap_or_default();
         part.requests = known.map(|known| known.requests).unwrap_or_default();
+        part.services = known.map(|known| known.services.clone()).unwrap_or_default();
         part.uptimes = known.map(|known| known.uptimes.clone()).unwrap_or_default();
         part.measured.confirmed.retain(|nonce| confirmed.contains(nonce));
     }
@@ -132,6 +133,7 @@ mod tests {
         let part = Participation {
             requests: Default::default(),
             uptimes: Default::default(),
+            services: Default::default(),
             channel: "h/p".to_owned(),
             generation,
             included: true,

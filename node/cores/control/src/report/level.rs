@@ -17,12 +17,14 @@ pub(crate) const LEVEL_RUNS: u8 = 7;
 /// The feature level of release 0.9: reports on the servers that are gone or left running, a controller as the
 /// aggregator, and monthly timers.
 pub(crate) const LEVEL_LOSSES: u8 = 8;
+/// The feature level of release 0.11: limits on the number and the durations of requests.
+pub(crate) const LEVEL_REQUESTS: u8 = 9;
 /// The feature level of this release.
-pub(crate) const LEVEL: u8 = LEVEL_LOSSES;
+pub(crate) const LEVEL: u8 = LEVEL_REQUESTS;
 
 /// Returns the first release that has a level.
 pub(crate) fn release_of(level: u8) -> &'static str {
     const RELEASES: [&str; LEVEL as usize + 1] =
-        ["0.1", "0.2", "0.3", "0.5", "0.6", "0.6", "0.7", "0.8", "0.9"];
+        ["0.1", "0.2", "0.3", "0.5", "0.6", "0.6", "0.7", "0.8", "0.9", "0.11"];
     RELEASES[usize::from(level.min(LEVEL))]
 }

@@ -28,7 +28,8 @@ use std::time::Duration;
 
 use cairn_core::files::Integrity;
 use cairn_games::{
-    GameHealth, Lengths, Loading, Measurements, RequestCounts, Runs, Servers, Uptimes,
+    GameHealth, Lengths, Loading, Measurements, RequestCounts, Runs, Servers, ServiceCounts,
+    Uptimes,
 };
 use cairn_gossip::{NodeId, Replica};
 use cairn_merkle::Digest;
@@ -231,6 +232,9 @@ pub(crate) struct Participation {
     /// Not reported before 0.10.
     #[serde(skip)]
     pub(crate) uptimes: Uptimes,
+    /// The `requests` by program. Not reported before 0.11.
+    #[serde(skip)]
+    pub(crate) services: BTreeMap<String, ServiceCounts>,
 }
 
 /// A node's view of the coordinator.

@@ -67,6 +67,7 @@ impl Report {
                     || self.refusals.pop().is_some()
                     || self.usage.pop().is_some()
                     || self.downloads.pop().is_some()
+                    || self.rollouts.iter_mut().any(|part| part.services.pop_last().is_some())
                     || self.controller.verdicts.pop_last().is_some()
                     || self.runs.pop_last().is_some()
                     || self.games.pop().is_some()

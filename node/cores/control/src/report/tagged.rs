@@ -33,6 +33,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.sparse_column(15, &mut report.rollouts, |part| &mut part.requests);
     visitor.sparse_column(16, &mut report.rollouts, |part| &mut part.uptimes);
     visitor.sparse_column(17, &mut counts, |counts| &mut counts.hangs);
+    visitor.sparse_column(18, &mut report.rollouts, |part| &mut part.services);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

@@ -17,6 +17,7 @@ fn report(channels_count: usize, name_bytes: usize) -> Report {
     let rollout = |channel| Participation {
         requests: Default::default(),
         uptimes: Default::default(),
+        services: Default::default(),
         channel,
         generation: 7,
         included: true,

@@ -8,6 +8,7 @@
 //! | module | role |
 //! |---|---|
 //! | `facts` | what has happened: each node's stage and failure, the servers, the clock |
+//! | `own_requests` | this node's requests on both versions |
 //! | `participation` | this node's own report, from which all nodes take their facts |
 //! | `replacement` | which nodes replace canaries that have left |
 //! | `verdict` | pass, hold, withdraw or quarantine, and the rule that the most severe counts |
@@ -22,6 +23,7 @@
 mod facts;
 mod gates;
 mod leader;
+mod own_requests;
 mod participation;
 mod replacement;
 mod state;

@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use cairn_core::files::Integrity;
 use cairn_core::{Agent, StageFault};
-use cairn_games::{Lengths, Measurements, Observation, RequestCounts, Servers, Tally, Uptimes};
+use cairn_games::{Lengths, Measurements, Observation, Servers, Tally, Uptimes};
 use cairn_gossip::{Directive, Rollout, Time};
-use cairn_types::requests::{RequestRecord, Requests};
 use cairn_types::status::{RELOAD_PENDING_CODE, Rejection};
 
 use super::facts::roster::ERROR_GATE;
+use super::own_requests::OwnRequests;
 use super::{Identity, identity};
 use crate::fleet::Fleet;
 use crate::host::Host;
@@ -51,9 +51,7 @@ struct LocalState {
     reported_lengths: Lengths,
     reported_uptimes: Uptimes,
     reported_evaluations: u32,
-    /// The requests on the new version before this attempt.
-    earlier_requests: Option<Requests>,
-    reported_requests: RequestCounts,
+    requests: OwnRequests,
     refreshed_at: Option<Time>,
 }
 
@@ -108,13 +106,7 @@ impl Gatekeeper {
         }
         if is_due {
             part.refreshed_at = Some(now);
-            let sum =
-                |version| host.requests(channel, version).values().sum::<RequestRecord>().counts;
-            let canary = sum(directive.target.digest);
-            part.reported_requests = RequestCounts {
-                canary: canary.since(*part.earlier_requests.get_or_insert(canary)),
-                baseline: sum(rollout.baseline.digest),
-            };
+            part.requests.refresh(host, directive, rollout, is_on_target);
             let sample = host.error_rates(channel).of(rollout.baseline.digest);
             // Reporting only at each doubling makes a stable node report less and less often.
             if sample.attempts() > part.reported.baseline_errors.attempts().saturating_mul(2) {
@@ -138,7 +130,8 @@ impl Gatekeeper {
             measured: part.reported.clone(),
             servers: part.reported_servers.clone(),
             lengths: part.reported_lengths,
-            requests: part.reported_requests,
+            requests: part.requests.sum,
+            services: part.requests.programs.clone(),
             uptimes: part.reported_uptimes.clone(),
             integrity: part.bake_repair(integrity, rollout, now),
         };

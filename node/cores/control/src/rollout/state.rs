@@ -76,6 +76,7 @@ impl RolloutState {
         if self.step.index != rollout.step {
             self.step = StepClock::new(rollout.step, view.now);
             self.roster.games.begin_step();
+            self.roster.requests.begin_step();
         }
         self.roster.restore(directive.generation, stored, view);
         let setback = self.roster.update(directive, rollout, &self.step, view);
@@ -187,7 +188,7 @@ impl RolloutState {
                 };
                 Some(format!("waiting for gate {name}: {reason}"))
             };
-            let requests = self.roster.requests.hold().map(str::to_owned);
+            let requests = self.roster.requests.hold();
             names.iter().filter_map(hold).chain(requests).collect()
         } else {
             let all =
@@ -222,10 +223,12 @@ impl RolloutState {
             || self.edits.worst() == Integrity::Repaired
             || uptime::is_waiting(&self.facts(inputs));
         self.step.is_baking_again = worst.map_or(awaits_evidence, |hold| hold == Hold::Baking);
+        // A service that hangs on both versions is neither a broken server nor a lost one.
+        let own = || servers::holds(&self.facts(inputs)).filter(|(canary, _)| !canary.shares_hang);
+        let worst = own().map(|(_, (hold, _))| *hold).min();
         let went_down = inputs.health != Health::Failing
             && worst.is_some_and(|hold| hold.is_down() && hold != Hold::Inherited);
-        let is_broken = went_down
-            && servers::holds(&self.facts(inputs)).any(|(canary, _)| canary.has_broken_server);
+        let is_broken = went_down && own().any(|(canary, _)| canary.has_broken_server);
         self.step.broken_since =
             is_broken.then(|| self.step.broken_since.unwrap_or(inputs.view.now));
         self.step.held_since = went_down.then(|| self.step.held_since.unwrap_or(inputs.view.now));

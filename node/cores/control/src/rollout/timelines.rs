@@ -40,6 +40,7 @@ fn report(directive: &Directive, is_canary: bool, timeline: &str, nonce: Option<
     let mut part = Participation {
         requests: Default::default(),
         uptimes: Default::default(),
+        services: Default::default(),
         channel: directive.channel.clone(),
         generation: directive.generation,
         included: is_canary,

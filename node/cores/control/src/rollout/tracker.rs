@@ -238,6 +238,7 @@ impl Rollouts {
             detail: tracked.verdict.reason.clone(),
             stalled: self.stall_reason(directive).is_some() && !may_fail,
             nodes: tracked.roster.nodes.iter().map(Into::into).collect(),
+            services: tracked.roster.requests.stats(),
         })
     }
 

@@ -52,7 +52,7 @@ impl Adoption {
     }
 }
 
-/// One agent's requests, as it reports them during a rollout.
+/// The sum of one agent's requests during a rollout. It is all that release 0.10 reports and reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestCounts {
     /// On the new version, in this attempt.

@@ -12,7 +12,7 @@
 //! | [`runs`] | How did each run end? | [`Runs`](crate::Runs) |
 //! | [`inference`] | Which process replaces which, and do they stay up? | [`Observation`](crate::Observation) |
 //!
-//! [`health`], [`measurements`], [`servers`], [`tally`] and [`uptimes`] define the other parts of a node's report. Whatever
+//! [`health`], [`measurements`], [`requests`], [`servers`], [`tally`] and [`uptimes`] define the other parts of a node's report. Whatever
 //! derives `Serialize` is a wire or stored format.
 
 pub(crate) mod health;
@@ -20,6 +20,7 @@ pub(crate) mod inference;
 pub(crate) mod loading;
 pub(crate) mod measurements;
 pub mod probe;
+pub(crate) mod requests;
 pub(crate) mod runs;
 pub(crate) mod servers;
 pub(crate) mod tally;

@@ -7,7 +7,7 @@
 //! | module | reads | holds a step | fails a canary | finding |
 //! |---|---|---|---|---|
 //! | [`crashes`] | [`Runs`](crate::Runs) | while more runs crash than is normal | if later runs confirm that | `crash_rate` |
-//! | [`requests`] | [`RequestCounts`](crate::RequestCounts) | while more requests fail than is normal | after half a bake time, if the baseline is well | |
+//! | [`requests`] | [`ServiceCounts`](crate::ServiceCounts) | while more requests fail, are abandoned or are slow than is normal | after half a bake time or three waves, if the baseline is well | |
 //! | [`uptime`] | [`Uptimes`](crate::Uptimes) | until one long-lived server has baked | never | |
 //! | [`pods`] | [`LastRun`](crate::LastRun) | never | never | `crash_loop` |
 //!

@@ -9,7 +9,7 @@
 //! | [`crash_share`] | crashed runs among those that ended | sequential probability ratio | yes |
 //! | [`crash_streak`] | crashes in a row | the exact chance of the streak | no |
 //! | [`incident_rate`] | endings or hangs per server time | Poisson tail bound | yes |
-//! | [`request_share`] | failed requests among those that ended | likelihood ratio | yes |
+//! | [`request_share`] | failed, abandoned or slow requests among those that ended | likelihood ratio | yes |
 //! | [`cairn_types::error_rate`] | failed evaluations among all | two-proportion z-test | yes |
 //!
 //! The last is in another crate because each node's runtime applies it, and does not depend on this one.

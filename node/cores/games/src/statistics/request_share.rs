@@ -1,4 +1,4 @@
-//! Decides whether the share of failed requests is above a limit, or is back below it.
+//! Decides whether the share of bad requests, which failed, were abandoned or were slow, is above a limit, or is back below it.
 //!
 //! # Model
 //!
@@ -24,8 +24,9 @@
 //! # Callers
 //!
 //! [`RequestGate`](crate::RequestGate), to begin, confirm and end a rise, and to choose the canaries that fail.
+//! [`recent_requests`](crate::recent_requests), to find where a host's behaviour last changed.
 
-use cairn_types::requests::Requests;
+use std::ops::AddAssign;
 
 use super::log_likelihood_ratio;
 
@@ -37,33 +38,66 @@ const FAILURES_MIN: u64 = 5;
 const EVIDENCE: f64 = 7.0;
 /// Fewer requests on the baseline say nothing about it. Even ten without a failure give an upper bound of 30%. The
 /// value is a guess.
-const BASELINE_MIN: u64 = 10;
+pub(crate) const BASELINE_MIN: u64 = 10;
+
+/// Requests with and without a symptom.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Sample {
+    pub(crate) bad: u64,
+    pub(crate) total: u64,
+}
+
+impl Sample {
+    /// Games are not trusted, so `bad` may exceed `total`.
+    pub(crate) fn new(bad: u64, total: u64) -> Sample {
+        Sample { bad: bad.min(total), total }
+    }
+
+    /// Returns 0 without any request.
+    pub(crate) fn share(self) -> f64 {
+        self.bad as f64 / self.total.max(1) as f64
+    }
+}
+
+impl AddAssign for Sample {
+    fn add_assign(&mut self, other: Sample) {
+        *self =
+            Sample::new(self.bad.saturating_add(other.bad), self.total.saturating_add(other.total));
+    }
+}
 
 /// Returns an upper confidence bound of the true share, unless there are too few requests.
 ///
 /// It adds two standard deviations of a Poisson count, and 3 for the case of no failures (the rule of three).
-pub(crate) fn upper_share(requests: Requests) -> Option<f64> {
-    let failed = requests.failed as f64;
-    (requests.ended() >= BASELINE_MIN)
-        .then(|| (failed + 3.0 + 2.0 * failed.sqrt()) / requests.ended() as f64)
+pub(crate) fn upper_share(requests: Sample) -> Option<f64> {
+    let failed = requests.bad as f64;
+    (requests.total >= BASELINE_MIN)
+        .then(|| (failed + 3.0 + 2.0 * failed.sqrt()) / requests.total as f64)
 }
 
 /// Returns whether the share of failures is clearly above `limit`.
-pub(crate) fn exceeds(requests: Requests, limit: f64) -> bool {
-    let share = requests.failed_share();
-    requests.failed >= FAILURES_MIN && share > limit && log_odds(requests, limit, share) >= EVIDENCE
+pub(crate) fn exceeds(requests: Sample, limit: f64) -> bool {
+    let share = requests.share();
+    requests.bad >= FAILURES_MIN && share > limit && log_odds(requests, limit, share) >= EVIDENCE
 }
 
 /// Returns whether the share of failures is clearly back at `limit`, after it had risen to `risen_share`.
-pub(crate) fn has_recovered(requests: Requests, limit: f64, risen_share: f64) -> bool {
+pub(crate) fn has_recovered(requests: Sample, limit: f64, risen_share: f64) -> bool {
     log_odds(requests, limit, limit.midpoint(risen_share)) <= -EVIDENCE
 }
 
+/// Returns whether the share of failures is clearly below that of `earlier` requests.
+pub(crate) fn is_below(requests: Sample, earlier: Sample) -> bool {
+    // Two more successes keep a few failures in a row from being taken as certain.
+    let (share, high) = (requests.share(), earlier.bad as f64 / (earlier.total as f64 + 2.0));
+    earlier.bad >= FAILURES_MIN && share < high && log_odds(requests, share, high) <= -EVIDENCE
+}
+
 /// Returns the log-likelihood ratio of the share `high` against the share `low`.
-fn log_odds(requests: Requests, low: f64, high: f64) -> f64 {
+fn log_odds(requests: Sample, low: f64, high: f64) -> f64 {
     // A limit may be 0, or above 1, where the logarithms are not finite.
     let [low, high] = [low, high].map(|share| share.clamp(1e-6, 1.0 - 1e-6));
-    log_likelihood_ratio(requests.failed, requests.finished, high, low)
+    log_likelihood_ratio(requests.bad, requests.total - requests.bad, high, low)
 }
 
 #[cfg(test)]
@@ -83,7 +117,7 @@ mod tests {
     #[test]
     fn the_error_rates_are_as_documented() {
         let rows = [(100, 0.01), (1_000, 0.01), (1_000, 0.1)].map(|(begun, limit)| {
-            let with = |failed| Requests { begun, finished: begun - failed, failed };
+            let with = |failed| Sample::new(failed, begun);
             let least = (0..begun).find(|failed| exceeds(with(*failed), limit)).unwrap();
             let [same, tripled] =
                 [limit, 3.0 * limit].map(|share| tail_percent(least, begun, share));

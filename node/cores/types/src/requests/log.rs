@@ -20,7 +20,10 @@ const PERIODS_MAX: usize = 25;
 #[derive(Debug, Default)]
 struct Program {
     total: RequestRecord,
-    /// The latest first.
+    /// The last requests, while none has failed or was abandoned. They are kept apart to show that an outage is over.
+    good: RequestRecord,
+    good_since_ms: u64,
+    /// Those before them, the latest first.
     periods: VecDeque<RequestRecord>,
     period_began_ms: u64,
 }
@@ -60,9 +63,9 @@ impl RequestLog {
     /// Returns each program's last periods on a recent version, the latest first.
     #[must_use]
     pub fn periods(&self, version: Digest) -> BTreeMap<String, Vec<RequestRecord>> {
-        self.on(version)
-            .map(|(name, program)| (name.clone(), program.periods.clone().into()))
-            .collect()
+        let periods =
+            |one: &Program| [&one.good].into_iter().chain(&one.periods).cloned().collect();
+        self.on(version).map(|(name, program)| (name.clone(), periods(program))).collect()
     }
 
     fn on(&self, version: Digest) -> impl Iterator<Item = (&String, &Program)> {
@@ -73,13 +76,22 @@ impl RequestLog {
 impl Program {
     fn add(&mut self, new: &RequestRecord, now_ms: u64) {
         self.total += new;
-        let is_young = now_ms.saturating_sub(self.period_began_ms) < PERIOD_MS;
+        self.good += new;
+        let is_full = |record: &RequestRecord, since_ms: u64| {
+            now_ms.saturating_sub(since_ms) >= PERIOD_MS && record.counts.ended() >= PERIOD_REQUESTS
+        };
+        let is_good = new.counts.failed == 0 && new.abandoned == 0;
+        if is_good && !is_full(&self.good, self.good_since_ms) {
+            return;
+        }
+        let last = std::mem::take(&mut self.good);
+        let since_ms = std::mem::replace(&mut self.good_since_ms, now_ms);
         match self.periods.front_mut() {
-            Some(period) if is_young || period.counts.ended() < PERIOD_REQUESTS => *period += new,
+            Some(period) if !is_good && !is_full(period, self.period_began_ms) => *period += &last,
             _ => {
-                self.periods.push_front(new.clone());
+                self.periods.push_front(last);
                 self.periods.truncate(PERIODS_MAX);
-                self.period_began_ms = now_ms;
+                self.period_began_ms = since_ms;
             }
         }
     }
@@ -101,7 +113,7 @@ mod tests {
         assert_eq!(programs.len(), PROGRAMS_MAX + 1);
         assert_eq!(programs.values().sum::<RequestRecord>().counts, log.total());
         let periods = &log.periods(Digest([0; 32]))["0"];
-        assert_eq!((periods.len(), periods[1].counts.ended()), (PERIODS_MAX, 150));
+        assert_eq!((periods.len(), periods[1].counts.ended()), (PERIODS_MAX + 1, 150));
         (1..=3).for_each(|byte| log.add(Digest([byte; 32]), "0", &new, 0));
         assert!(log.programs(Digest([0; 32])).is_empty());
     }

@@ -2,6 +2,7 @@
 
 mod durations;
 mod log;
+mod stats;
 
 use std::ops::{Add, AddAssign};
 
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::durations::{BUCKETS, Durations};
 pub use self::log::RequestLog;
+pub use self::stats::{RequestStats, ServiceStats};
 
 /// Counts of requests. One that is overdue has failed, although it may still be open.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -400,6 +400,9 @@ pub struct CoordinatorStatus {
     /// Whether every live controller checks the health of the canaries' game processes (since 0.6).
     #[serde(default)]
     pub checks_games: bool,
+    /// The live controllers that ignore `--max-slowdown` and `--min-requests`; `None` if this node does so too.
+    #[serde(default)]
+    pub controllers_before_0_11: Option<Vec<String>>,
 }
 
 impl CoordinatorStatus {

@@ -357,6 +357,12 @@ impl Case {
         seeded.chain(older.concat()).collect()
     }
 
+    /// Returns whether the pipeline has `--max-slowdown 3x`. Only the first seed of a healthy service goes without, so
+    /// that the others show the limit's false alarms.
+    pub(super) fn limits_slowdown(self) -> bool {
+        self.harm == Harm::Slower || self.harm == Harm::None && self.seed > 0
+    }
+
     /// Returns the step in which neither health nor harm can show, if there is one.
     pub(super) fn undecidable_step(self) -> Option<u8> {
         match (self.harm, self.incident) {

@@ -13,6 +13,7 @@ use std::fmt;
 use std::time::Duration;
 
 use cairn_control::command::plan;
+use cairn_gossip::rollout::Slowdown;
 use cairn_gossip::{Directive, Step};
 use cairn_types::channels::lacks_matches;
 
@@ -30,6 +31,8 @@ const LEAD_TIME: Duration = Duration::from_secs(35);
 const INCIDENT_DELAY: Duration = Duration::from_secs(8);
 const BAKE: Duration = Duration::from_secs(30);
 const DEADLINE: Duration = Duration::from_secs(90);
+/// The canaries answer about twice as many in a bake time.
+const REQUESTS_MIN: u32 = 1_000;
 /// The largest percentage of runs that may get the version in a first step of 10% that waits for players.
 const REACH_MAX: usize = 20;
 /// The codes of the findings about games begin with one of these.
@@ -217,6 +220,9 @@ impl Pipeline {
             strategy.limits.rolls_back_on_stall = true;
             let is_held = self.case.incident == Incident::FewPlayers && self.reasons.is_empty();
             strategy.limits.evaluations_min = is_held.then_some(u32::MAX);
+            strategy.limits.requests_min =
+                (self.case.incident == Incident::MinRequests).then_some(REQUESTS_MIN);
+            strategy.limits.slowdown_max = self.case.limits_slowdown().then_some(Slowdown(300));
             let deadline = if is_held { BAKE * 9 } else { DEADLINE };
             strategy.limits.progress_deadline_ms = Some(deadline.as_millis() as u32);
         }

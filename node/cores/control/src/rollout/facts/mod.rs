@@ -11,6 +11,7 @@
 //! | [`silence`] | the canaries that were declared down | is absent: it crashed, froze or stays silent |
 //! | [`restarts`] | the crashes of agents that are back | crashes twice in a step |
 //! | [`games`] | the servers on both versions | has a crash loop, a failed probe, or too many crashed matches |
+//! | [`shared_hangs`] | the services that hang on both versions | |
 //! | [`clock`] | the bake time, and the time towards the deadline | |
 //! | [`edits`] | the files that were edited on canaries | |
 //! | [`challenge`] | the canaries' confirmations | |
@@ -26,6 +27,7 @@ pub(super) mod measurements;
 pub(super) mod participant;
 mod restarts;
 pub(super) mod roster;
+mod shared_hangs;
 mod silence;
 pub(super) mod view;
 

@@ -23,6 +23,8 @@ pub(crate) struct Participant {
     pub(crate) hold: Option<(Hold, String)>,
     /// Whether one of those servers has hung or failed, rather than only vanished.
     pub(crate) has_broken_server: bool,
+    /// Whether the hold is for a service that hangs on the baseline too.
+    pub(crate) shares_hang: bool,
     /// The reason why time on this node is no bake time.
     pub(crate) lacks_evidence: Option<&'static str>,
     pub(crate) has_servers: bool,
@@ -220,6 +222,7 @@ pub(crate) mod fixture {
             confirmed: None,
             hold: None,
             has_broken_server: false,
+            shares_hang: false,
             lacks_evidence: None,
             has_servers: false,
             integrity: Integrity::Intact,

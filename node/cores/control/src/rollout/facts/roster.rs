@@ -4,8 +4,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_games::{Adoption, GameState, Hold, RequestGate, Servers, Tally, UptimeGate};
-use cairn_gossip::rollout::FULL_SHARE;
+use cairn_games::{
+    Adoption, GameState, Hold, RequestGate, RequestLimits, RequestReport, Servers, Tally,
+    UptimeGate,
+};
+use cairn_gossip::rollout::{FULL_SHARE, Slowdown};
 use cairn_gossip::status::Down;
 use cairn_gossip::{ChannelRecord, Directive, NodeId, Rollout, Time};
 use cairn_types::error_rate::ErrorRates;
@@ -17,6 +20,7 @@ use super::failure::Failure;
 use super::games::{GameAssessment, GameFacts, Witness};
 use super::participant::{Participant, Stage, at_stage, is_served, tolerates_silence};
 use super::restarts::{Exposure, Restarts};
+use super::shared_hangs::mark_shared_hangs;
 use super::silence::{self, Silence};
 use super::view::{BootId, View};
 use crate::defects::Defects;
@@ -137,6 +141,7 @@ impl Roster {
             self.apply_assessment(&assessment, &witnesses, view.defects);
             self.record_uptimes(directive, view);
             mark_untested_programs(&mut self.nodes, &witnesses);
+            mark_shared_hangs(&mut self.nodes, &directive.channel, view);
         }
         let name = |node: Option<NodeId>| {
             let node = node.filter(|node| !failures.contains_key(node))?;
@@ -271,12 +276,23 @@ impl Roster {
         view: &View<'_>,
     ) -> Vec<(NodeId, Failure)> {
         let generations = self.first_generation..=directive.generation;
-        let reports = view.reports().filter_map(|(id, report)| {
+        let reports = view.reports().filter_map(|(boot, report)| {
             let part = report.rollout(&directive.channel)?;
-            generations.contains(&part.generation).then_some((id, part.requests))
+            generations.contains(&part.generation).then(|| RequestReport {
+                boot,
+                name: &report.name,
+                is_live: !report.is_leaving && !view.fleet.is_down(&boot.0),
+                is_canary: part.included,
+                is_new: part.added_by == Some(rollout.step),
+                sum: part.requests,
+                programs: &part.services,
+            })
         });
-        let allowed = f64::from(rollout.gates.error_rate_max) / f64::from(FULL_SHARE);
-        let limits = (allowed, Duration::from_millis(rollout.bake_ms.into()));
+        let limits = RequestLimits {
+            allowed: f64::from(rollout.gates.error_rate_max) / f64::from(FULL_SHARE),
+            bake: Duration::from_millis(rollout.bake_ms.into()),
+            slowdown: rollout.limits.slowdown_max.map(Slowdown::factor),
+        };
         let evidence = &self.evidence;
         self.requests.observe(
             reports,
@@ -377,6 +393,7 @@ impl Roster {
                 .map(|part| part.measured.confirmed.clone()),
             hold: None,
             has_broken_server: false,
+            shares_hang: false,
             lacks_evidence: None,
             has_servers: false,
             integrity: report
@@ -631,6 +648,7 @@ mod tests {
             let part = Participation {
                 requests: Default::default(),
                 uptimes: Default::default(),
+                services: Default::default(),
                 channel,
                 generation,
                 included: true,

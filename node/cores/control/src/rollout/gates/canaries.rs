@@ -19,7 +19,8 @@
 //! - clearly more of its matches or jobs crash than on the baseline, where they mostly end cleanly. Exits with 0 count
 //!   only if the baseline's runs close their SDK;
 //! - clearly more of its ended matches or jobs had hung for 10 s than on the baseline, even if they recovered;
-//! - its requests fail or hang for half a bake time, while the baseline's do not;
+//! - a program's requests fail, hang, are abandoned or are too slow, for half a bake time or in a third wave, while
+//!   that program's on the baseline are not;
 //! - its agent crashes twice in the step.
 //!
 //! **Withdraws** if the allowance is exceeded only together with absent canaries: those that lost power, froze or stay

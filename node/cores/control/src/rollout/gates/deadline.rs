@@ -6,7 +6,7 @@
 //! **Acts** only with `--on-stall rollback`. Without it, the step stays held, and is reported as stalled.
 //!
 //! **Quarantines** if, for the last half of the deadline, a server was hung, failed its probe, or stayed down after
-//! an exit with an error status.
+//! an exit with an error status. A service that hangs on the baseline too does not count.
 //!
 //! **Withdraws** after any other hold: too little traffic, too few matches, or a server that has vanished by a signal or
 //! an exit with 0, as it does in a scale-in.

@@ -1,12 +1,14 @@
 //! Are the operator's metrics within their thresholds, and do the canaries' requests succeed?
 //!
-//! **Reads** the leader's [measurements](crate::rollout::facts::measurements), and its comparison of failed requests.
+//! **Reads** the leader's [measurements](crate::rollout::facts::measurements), and its comparison of each program's
+//! [requests](cairn_games::RequestGate).
 //!
 //! **Holds** while a metric has no result, and after the bake time until each has passed a new measurement. It also
-//! holds while clearly more requests fail than is usual on the baseline, until later ones succeed. So rare failures, a
-//! short burst and an outage on both versions pass in the end.
+//! holds while clearly more of a program's requests fail, are abandoned or, with `--max-slowdown`, are slow than is
+//! normal for it and its host, until later ones are well. So usual failures, a slow region, two short bursts and an
+//! outage on both versions pass in the end. A lasting outage holds for good, as do failures that begin in the last step.
 //!
-//! **Never fails** the step itself. A breached threshold, and requests that keep failing only on canaries, are recorded
+//! **Never fails** the step itself. A breached threshold, and requests that stay bad only on canaries, are recorded
 //! as failures, for which the gate on [canaries](super::canaries) quarantines.
 
 use crate::rollout::facts::{Inputs, StepFacts};
