@@ -97,7 +97,9 @@ type link struct {
 
 	mutex   sync.Mutex
 	waiting []chan reply
-	ended   bool
+	// The time since which the first of waiting is the next to be answered.
+	dueSince time.Time
+	ended    bool
 }
 
 // dial connects and reads the first version. It calls progress for every piece of content.
@@ -269,7 +271,7 @@ func (link *link) read(tell func(*Version)) {
 			return
 		}
 		first := link.waiting[0]
-		link.waiting = link.waiting[1:]
+		link.waiting, link.dueSince = link.waiting[1:], time.Now()
 		link.mutex.Unlock()
 		first <- answer
 	}
@@ -283,6 +285,9 @@ func (link *link) ask(ctx context.Context, closing <-chan struct{}, kind uint32,
 	}
 	link.mutex.Lock()
 	ended := link.ended
+	if len(link.waiting) == 0 {
+		link.dueSince = time.Now()
+	}
 	if !ended {
 		link.waiting = append(link.waiting, answer)
 	}
@@ -301,6 +306,13 @@ func (link *link) ask(ctx context.Context, closing <-chan struct{}, kind uint32,
 	case <-ctx.Done():
 		return reply{}, ctx.Err()
 	}
+}
+
+// isSilentFor reports whether the agent has owed its next answer for this long.
+func (link *link) isSilentFor(duration time.Duration) bool {
+	link.mutex.Lock()
+	defer link.mutex.Unlock()
+	return len(link.waiting) > 0 && time.Since(link.dueSince) >= duration
 }
 
 // lock takes link.writing, unless ctx ends first.

@@ -1,11 +1,9 @@
 package cairn
 
 import (
-	"bufio"
 	"context"
-	"io"
-	"net"
 	"net/http"
+	"strings"
 )
 
 type requestKey struct{}
@@ -16,90 +14,66 @@ func RequestOf(ctx context.Context) *Request {
 	return request
 }
 
-// Middleware counts each request of next, and declares a web service: see ServeRequests. A panic passes through, and
-// is a failure, as is a status of 500 and up. A request that hijacks its connection is long-lived.
+// Middleware counts each request of next, and declares a web service: see ServeRequests.
+//
+// A status of 500 and up is a failure, also after the headers. So is a panic, which passes through, except for
+// http.ErrAbortHandler after the client has left. A request is long-lived if it hijacks its connection, as a websocket
+// does, if its response is a text/event-stream, or if it accepts nothing else and its handler has begun to set headers.
 func (rules *Rules) Middleware(next http.Handler) http.Handler {
 	rules.requests.mutex.Lock()
 	rules.requests.optIn()
 	rules.requests.mutex.Unlock()
 	return http.HandlerFunc(func(response http.ResponseWriter, incoming *http.Request) {
-		writer, hasReturned := &recorder{ResponseWriter: response}, false
+		writer, hasReturned := &recorder{ResponseWriter: response, ctx: incoming.Context()}, false
+		writer.isStreamExpected = isEventStream(incoming.Header["Accept"])
+		passed := incoming.WithContext(context.WithValue(writer.ctx, requestKey{}, &writer.request))
 		rules.requests.begin(&writer.request)
-		defer func() { writer.request.end(hasReturned) }()
-		ctx := context.WithValue(incoming.Context(), requestKey{}, &writer.request)
-		next.ServeHTTP(writer.withInterfaces(), incoming.WithContext(ctx))
+		defer func() {
+			writer.beginResponse()
+			// The server deletes only the uploads of its own request, of which the handler got a copy.
+			if form := passed.MultipartForm; form != nil && form != incoming.MultipartForm {
+				_ = form.RemoveAll()
+			}
+			if hasReturned || !writer.hasClientLeft() {
+				writer.request.end(hasReturned)
+				return
+			}
+			// Only recover tells the cause. The stack that the server logs still includes the handler's.
+			cause := recover()
+			writer.request.end(cause == http.ErrAbortHandler)
+			if cause != nil {
+				panic(cause)
+			}
+		}()
+		next.ServeHTTP(writer.withInterfaces(), passed)
 		hasReturned = true
 	})
 }
 
-// recorder notes the status of a response.
-type recorder struct {
-	http.ResponseWriter
-	request Request
-}
-
-func (writer *recorder) WriteHeader(status int) {
-	if status >= http.StatusInternalServerError {
-		writer.request.SetStatus(status)
+// MiddlewareExcept returns a Middleware that does not count requests for exactly these paths. Exclude health checks:
+// they succeed on any version, so they would dilute failures and hide a hang.
+func (rules *Rules) MiddlewareExcept(paths ...string) func(http.Handler) http.Handler {
+	isExcluded := map[string]bool{}
+	for _, path := range paths {
+		isExcluded[path] = true
 	}
-	writer.ResponseWriter.WriteHeader(status)
-}
-
-// ReadFrom keeps the server's sendfile.
-func (writer *recorder) ReadFrom(source io.Reader) (int64, error) {
-	return io.Copy(writer.ResponseWriter, source)
-}
-
-// Unwrap serves http.ResponseController.
-func (writer *recorder) Unwrap() http.ResponseWriter { return writer.ResponseWriter }
-
-// CloseNotify serves routers that assume the deprecated http.CloseNotifier.
-func (writer *recorder) CloseNotify() <-chan bool {
-	if notifier, ok := writer.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
-		return notifier.CloseNotify()
-	}
-	return nil
-}
-
-// hijackerOf looks through other middleware, as http.ResponseController does. It returns nil if there is no Hijacker.
-func hijackerOf(writer http.ResponseWriter) http.Hijacker {
-	switch writer := writer.(type) {
-	case http.Hijacker:
-		return writer
-	case interface{ Unwrap() http.ResponseWriter }:
-		return hijackerOf(writer.Unwrap())
-	default:
-		return nil
+	return func(next http.Handler) http.Handler {
+		counted := rules.Middleware(next)
+		return http.HandlerFunc(func(response http.ResponseWriter, incoming *http.Request) {
+			if isExcluded[incoming.URL.Path] {
+				next.ServeHTTP(response, incoming)
+			} else {
+				counted.ServeHTTP(response, incoming)
+			}
+		})
 	}
 }
 
-// withInterfaces returns a writer that is a Flusher or a Hijacker exactly if the server's is.
-func (writer *recorder) withInterfaces() http.ResponseWriter {
-	_, canFlush := writer.ResponseWriter.(http.Flusher)
-	canHijack := hijackerOf(writer.ResponseWriter) != nil
-	switch {
-	case canFlush && canHijack:
-		return flushingHijacker{hijacker{writer}}
-	case canFlush:
-		return flusher{writer}
-	case canHijack:
-		return hijacker{writer}
-	default:
-		return writer
+// isEventStream reports whether the values of a header name text/event-stream, and no other media type.
+func isEventStream(values []string) bool {
+	if len(values) != 1 {
+		return false
 	}
-}
-
-type (
-	flusher          struct{ *recorder }
-	hijacker         struct{ *recorder }
-	flushingHijacker struct{ hijacker }
-)
-
-func (writer flusher) Flush() { writer.ResponseWriter.(http.Flusher).Flush() }
-
-func (writer flushingHijacker) Flush() { flusher(writer.hijacker).Flush() }
-
-func (writer hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
-	writer.request.SetLongLived()
-	return hijackerOf(writer.ResponseWriter).Hijack()
+	mediaType, parameters, _ := strings.Cut(values[0], ";")
+	return strings.EqualFold(strings.TrimSpace(mediaType), "text/event-stream") && !strings.Contains(parameters, ",")
 }

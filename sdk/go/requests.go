@@ -50,6 +50,8 @@ type Request struct {
 	status          int
 	isOK, hasResult bool
 	isLongLived     bool
+	// It is watched if the service can tell whether the client has left.
+	isWatched, hasClientLeft bool
 	// It was overdue, and is counted.
 	hasFailed bool
 }
@@ -70,6 +72,12 @@ func (request *Request) SetOK(ok bool) {
 // SetStatus records the HTTP status of the response. Middleware does that by itself.
 func (request *Request) SetStatus(status int) { request.change(func() { request.status = status }) }
 
+// SetClientLeft records whether the client left before any response. Call it for every request if the server can tell,
+// because only such requests are compared with the baseline's. Middleware does that by itself.
+func (request *Request) SetClientLeft(hasLeft bool) {
+	request.change(func() { request.isWatched, request.hasClientLeft = true, hasLeft })
+}
+
 // SetLongLived declares a long poll or a stream, which is never overdue.
 func (request *Request) SetLongLived() { request.change(func() { request.isLongLived = true }) }
 
@@ -86,10 +94,22 @@ func (request *Request) end(isOK bool) {
 	}
 	isInTime := request.isLongLived || age < all.options.Timeout
 	all.hasProgressed = all.hasProgressed || isInTime
-	if isOK && isInTime {
-		all.counts.finished++
+	hasFinished := isOK && isInTime
+	if hasFinished {
+		all.counts[countFinished]++
 	} else {
-		all.counts.failed++
+		all.counts[countFailed]++
+	}
+	if request.isLongLived {
+		all.counts[countLongLived]++
+		return
+	}
+	all.counts[bucketOf(age)]++
+	if request.isWatched {
+		all.counts[countWatched]++
+	}
+	if request.hasClientLeft && hasFinished {
+		all.counts[countAbandoned]++
 	}
 }
 
@@ -102,16 +122,6 @@ type requests struct {
 	// These cover the time since the last report.
 	counts        requestCounts
 	hasProgressed bool
-}
-
-type requestCounts struct{ begun, finished, failed uint32 }
-
-// appendTo completes a progress frame.
-func (counts requestCounts) appendTo(body []byte) []byte {
-	if counts == (requestCounts{}) {
-		return body
-	}
-	return appendUint32(appendUint32(appendUint32(body, counts.begun), counts.finished), counts.failed)
 }
 
 func newRequests() *requests { return &requests{open: map[*Request]struct{}{}} }
@@ -129,7 +139,7 @@ func (all *requests) begin(request *Request) {
 	defer all.mutex.Unlock()
 	all.optIn()
 	all.open[request] = struct{}{}
-	all.counts.begun++
+	all.counts[countBegun]++
 }
 
 // take returns the activity to report, whether it replaces that of the frames, and the counts.
@@ -144,7 +154,8 @@ func (all *requests) take() (activity uint32, replaces bool, counts requestCount
 		age := now.Sub(request.began)
 		if age >= timeout && !request.hasFailed {
 			request.hasFailed = true
-			all.counts.failed++
+			all.counts[countFailed]++
+			all.counts[bucketOf(age)]++
 		}
 		// The agent's patience then ends just as the request is overdue.
 		isStalling = isStalling || age+hungAfter >= timeout

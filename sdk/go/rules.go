@@ -221,7 +221,7 @@ func (rules *Rules) Connected() bool {
 func (rules *Rules) Eval(ctx context.Context, contexts ...Context) ([]Answer, error) {
 	for {
 		var asked batch
-		reply, err := rules.ask(ctx, func(version *Version) (uint32, []byte, error) {
+		reply, err := rules.ask(ctx, waitForAgent, func(version *Version) (uint32, []byte, error) {
 			asked = packBatch(version, contexts)
 			rules.failed(ctx, asked, contexts)
 			if asked.err != nil && len(asked.valid) == 0 {
@@ -293,7 +293,7 @@ func (rules *Rules) Roll(ctx context.Context, roll Roll) (Rolled, error) {
 	if one == nil {
 		one = WithMisses(seedOnly(roll.Seed), roll.Misses)
 	}
-	reply, err := rules.ask(ctx, func(version *Version) (uint32, []byte, error) {
+	reply, err := rules.ask(ctx, waitForAgent, func(version *Version) (uint32, []byte, error) {
 		body, err := pack(appendText(appendUint32(nil, roll.Count), roll.Table), version, 0, one)
 		return kindRoll, body, err
 	})
@@ -303,9 +303,17 @@ func (rules *Rules) Roll(ctx context.Context, roll Roll) (Rolled, error) {
 	return decodeRolled(reply, one)
 }
 
+// patience decides whether a call waits for an agent that is unreachable.
+type patience bool
+
+const (
+	waitForAgent patience = true
+	failAtOnce   patience = false
+)
+
 // ask sends one frame and waits for its answer. A connection that breaks is no answer: what is asked changes
-// nothing, so it is asked again on the next one.
-func (rules *Rules) ask(ctx context.Context, frame func(*Version) (uint32, []byte, error)) (reply, error) {
+// nothing, so with waitForAgent it is asked again on the next one.
+func (rules *Rules) ask(ctx context.Context, patience patience, frame func(*Version) (uint32, []byte, error)) (reply, error) {
 	if rules.local != nil {
 		return rules.askLocally(frame)
 	}
@@ -314,6 +322,9 @@ func (rules *Rules) ask(ctx context.Context, frame func(*Version) (uint32, []byt
 		rules.mutex.Lock()
 		link, version, linked := rules.link, rules.version, rules.linked
 		rules.mutex.Unlock()
+		if patience == failAtOnce && (link == nil || link.isSilentFor(flagWaitMax)) {
+			return reply{}, ErrUnreachable
+		}
 		if link != nil {
 			kind, body, err := frame(version)
 			if err != nil {

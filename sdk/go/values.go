@@ -15,6 +15,10 @@ import (
 // as Eval does. The player is a decimal id, a UUID or other text; with the zero time, the values follow
 // their schedules. The result keeps its version, so call For again after Changed.
 func (rules *Rules) For(ctx context.Context, player string, at time.Time) (*Version, error) {
+	return rules.resolve(ctx, waitForAgent, player, at)
+}
+
+func (rules *Rules) resolve(ctx context.Context, patience patience, player string, at time.Time) (*Version, error) {
 	body := append(make([]byte, 8), player...)
 	if len(player) > playerBytesMax {
 		return nil, fmt.Errorf("the player has %d bytes, limit %d", len(player), playerBytesMax)
@@ -22,7 +26,7 @@ func (rules *Rules) For(ctx context.Context, player string, at time.Time) (*Vers
 	if !at.IsZero() {
 		binary.LittleEndian.PutUint64(body, uint64(at.UnixMilli()))
 	}
-	reply, err := rules.ask(ctx, func(*Version) (uint32, []byte, error) { return kindResolve, body, nil })
+	reply, err := rules.ask(ctx, patience, func(*Version) (uint32, []byte, error) { return kindResolve, body, nil })
 	if err != nil {
 		return nil, err
 	}
@@ -39,21 +43,25 @@ func (rules *Rules) For(ctx context.Context, player string, at time.Time) (*Vers
 var ErrNoParam = errors.New("no such parameter")
 
 // ParamFor returns one parameter for a player (see PlayerID; 0 for none) at a time (zero for now), and its variant.
-// Unlike For, it resolves nothing else. It waits as Eval does. For text and lists, use For.
+// Unlike For, it resolves nothing else. It waits as Eval does; Flag does not. For text and lists, use For.
 func (rules *Rules) ParamFor(ctx context.Context, name string, player uint64, at time.Time) (Value, string, error) {
+	return rules.param(ctx, waitForAgent, name, player, at)
+}
+
+func (rules *Rules) param(ctx context.Context, patience patience, name string, player uint64, at time.Time) (Value, string, error) {
 	body := make([]byte, 16, 18+len(name))
 	if !at.IsZero() {
 		binary.LittleEndian.PutUint64(body, uint64(at.UnixMilli()))
 	}
 	binary.LittleEndian.PutUint64(body[8:], player)
-	reply, err := rules.ask(ctx, func(version *Version) (uint32, []byte, error) {
+	reply, err := rules.ask(ctx, patience, func(version *Version) (uint32, []byte, error) {
 		if !version.about.Param {
 			return 0, nil, errOlderAgent
 		}
 		return kindParam, appendText(body, name), nil
 	})
 	if err == errOlderAgent {
-		return rules.paramThroughFor(ctx, name, player, at)
+		return rules.paramThroughFor(ctx, patience, name, player, at)
 	} else if err != nil {
 		return Value{}, "", err
 	}
@@ -74,8 +82,8 @@ func (rules *Rules) ParamFor(ctx context.Context, name string, player uint64, at
 
 var errOlderAgent = errors.New("the agent or the C library is older than 0.10")
 
-func (rules *Rules) paramThroughFor(ctx context.Context, name string, player uint64, at time.Time) (Value, string, error) {
-	version, err := rules.For(ctx, strconv.FormatUint(player, 10), at)
+func (rules *Rules) paramThroughFor(ctx context.Context, patience patience, name string, player uint64, at time.Time) (Value, string, error) {
+	version, err := rules.resolve(ctx, patience, strconv.FormatUint(player, 10), at)
 	if err != nil {
 		return Value{}, "", err
 	}

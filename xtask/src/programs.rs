@@ -29,9 +29,10 @@ const ROOT_PROGRAMS: [(&str, &str); 7] = [
     ("unshare", "util-linux"),
 ];
 
-/// Name and lock file directory of each npm project that the tests use: OpenFeature clients, the browser driver
-/// and the Node SDK's build tools.
-const NPM: [(&str, &str); 3] = [
+/// Name and lock file directory of each npm project that the tests use: OpenFeature clients, Express, the browser
+/// driver and the Node SDK's build tools.
+const NPM: [(&str, &str); 4] = [
+    ("express", "tests/tests/it/languages/express"),
     ("openfeature-node", "tests/tests/it/languages/openfeature"),
     ("playwright", "node/tests/it/servers/console"),
     ("node-package", "sdk/node"),
@@ -73,6 +74,7 @@ pub(crate) fn fetch(parts: &[Part]) -> Result<Programs, String> {
             ("CAIRN_CHROMIUM", tools::chromium()?),
         ]);
         tools::python()?;
+        tools::python_web()?;
         tools::openfeature()?;
         for (name, from) in NPM {
             npm_packages(name, from)?;
@@ -92,6 +94,7 @@ pub(crate) fn fetch(parts: &[Part]) -> Result<Programs, String> {
 /// Fetches the missing test dependencies and prints their environment variables.
 pub(crate) fn print() -> Result<(), String> {
     script_lints::fetch()?;
+    tools::grpc_go()?;
     for (variable, program) in fetch(&Part::ALL)? {
         println!("{variable}={}", program.display());
     }

@@ -118,6 +118,28 @@ pub(crate) fn openfeature() -> Result<PathBuf, String> {
     pip("openfeature", &["openfeature-sdk==0.11.*", "openfeature-provider-ofrep==0.3.*"])
 }
 
+/// Installs the frameworks and servers for the tests of Python's middleware.
+pub(crate) fn python_web() -> Result<PathBuf, String> {
+    let packages = [
+        "django==5.2.*",
+        "fastapi==0.*",
+        "flask==3.*",
+        "gunicorn==23.*",
+        "uvicorn==0.*",
+        "wsproto==1.*",
+    ];
+    pip("python-web", &packages)
+}
+
+/// Unpacks the sources of grpc-go and of its dependencies, as a `GOPATH`.
+pub(crate) fn grpc_go() -> Result<(), String> {
+    let into = tools_dir().join("grpc-go");
+    if into.join("usr/share/gocode/src/google.golang.org/grpc").is_dir() {
+        return Ok(());
+    }
+    unpack_debian("golang-google-grpc-dev", &["golang"], &into)
+}
+
 pub(crate) fn go() -> Result<PathBuf, String> {
     let [go] = resolve("golang", "golang-go", &["golang"], [("CAIRN_GO", "go")], |into| {
         let lib = into.join("usr").join("lib");

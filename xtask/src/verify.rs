@@ -257,6 +257,7 @@ pub(crate) fn long_tests() -> Result<(), String> {
     let mut long = ignored::tests(&root())?;
     long.retain(|test| test.class == Class::Long);
     let mut programs = fetch(&Part::ALL)?;
+    tools::grpc_go()?;
     programs.push(("CAIRN_ARGOCD", crate::kube::argocd()?));
     for release in [BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST] {
         programs.push((release.variable, release.binary()?));

@@ -779,6 +779,12 @@ enum cairn_status cairn_begin(struct cairn_rules *rules,
                               uint64_t player);
 
 /**
+ * Ends the context of `cairn_begin`, once no result or roll will follow. Only a service with long-lived requests
+ * needs it, so that its reads follow new versions again.
+ */
+enum cairn_status cairn_end(struct cairn_rules *rules);
+
+/**
  * Sets a field of the current context to a raw value: a decimal times 1,000,000, milliseconds or an enum
  * index.
  */
@@ -1002,7 +1008,8 @@ void cairn_request_long_lived(struct cairn_request *request);
  * Records whether the client left before any response. Call it for every request if the server can tell,
  * because only such requests are compared with the baseline's. Accepts null.
  */
-void cairn_request_client_left(struct cairn_request *request, bool has_left);
+void cairn_request_client_left(struct cairn_request *request,
+                               bool has_left);
 
 /**
  * Ends and frees a request. Pass false for a failure, such as a status of 500 and up. Accepts null.

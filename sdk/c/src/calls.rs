@@ -298,6 +298,17 @@ pub unsafe extern "C" fn cairn_begin(
     })
 }
 
+/// Ends the context of `cairn_begin`, once no result or roll will follow. Only a service with long-lived requests
+/// needs it, so that its reads follow new versions again.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_end(rules: *mut cairn_rules) -> cairn_status {
+    call(|| {
+        // SAFETY: The handle is open or null.
+        unsafe { handle(rules) }?.end();
+        Ok(())
+    })
+}
+
 /// Sets a field of the current context to a raw value: a decimal times 1,000,000, milliseconds or an enum
 /// index.
 #[unsafe(no_mangle)]

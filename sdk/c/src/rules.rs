@@ -198,6 +198,10 @@ impl Rules {
         Ok(())
     }
 
+    pub(crate) fn end(&mut self) {
+        self.current = None;
+    }
+
     pub(crate) fn current(&mut self) -> Result<&mut Context> {
         own_context(&mut self.current, &self.callers)
     }

@@ -5,6 +5,15 @@ const TIMEOUT_MS = 10_000;
 /** The time without progress after which an agent takes a game for hung. */
 const HUNG_AFTER_MS = 10_000;
 
+/** The request counters of a progress frame; see docs/socket.md. */
+const Counter = { begun: 0, finished: 1, failed: 2, longLived: 3, watched: 4, abandoned: 5, buckets: 6 } as const;
+/** Bucket `k` of the durations ends at 2^(k/2) ms, and the last has no end. */
+const BUCKETS = 32;
+
+function bucketOf(durationMs: number): number {
+  return Counter.buckets + Math.min(Math.ceil(2 * Math.log2(Math.max(durationMs, 1))), BUCKETS - 1);
+}
+
 /** Configures the request scope. */
 export interface ServiceOptions {
   /** The time after which an open request is overdue, and has failed. Defaults to 10,000. */
@@ -21,15 +30,27 @@ export interface RequestScope {
   ok?: boolean;
   /** Declares a long poll or a stream, which is never overdue. */
   longLived?: boolean;
+  /**
+   * Whether the client left before any response. Set it for every request if the server can tell, because only such
+   * requests are compared with the baseline's.
+   */
+  clientLeft?: boolean;
+}
+
+interface Open {
+  readonly beganMs: number;
+  readonly isLongLived: () => boolean;
+  /** It was overdue, and is counted. */
+  hasFailed: boolean;
 }
 
 /** The requests of one `Rules`. @internal */
 export class Requests {
   /** Undefined until the game opts in. */
   options: ServiceOptions | undefined;
-  readonly #open = new Map<RequestScope, { readonly beganMs: number; hasFailed: boolean }>();
+  readonly #open = new Map<RequestScope, Open>();
   /** These cover the time since the last report. */
-  #counts = { begun: 0, finished: 0, failed: 0 };
+  readonly #counts = new Uint32Array(Counter.buckets + BUCKETS);
   #hasProgressed = false;
 
   get #timeoutMs(): number {
@@ -37,25 +58,51 @@ export class Requests {
     return timeoutMs > 0 ? timeoutMs : TIMEOUT_MS;
   }
 
-  async run<T>(handler: (request: RequestScope) => T | PromiseLike<T>): Promise<T> {
+  #increment(counter: number): void {
+    this.#counts[counter] = (this.#counts[counter] ?? 0) + 1;
+  }
+
+  /** Opens a request. `isStream` decides whether it is long-lived, unless its handler does. */
+  begin(isStream?: () => boolean): RequestScope {
     this.options ??= {};
     const request: RequestScope = {};
-    const open = { beganMs: performance.now(), hasFailed: false };
-    this.#open.set(request, open);
-    this.#counts.begun++;
-    let hasReturned = false;
+    const isLongLived = (): boolean => (request.longLived ?? isStream?.()) === true;
+    this.#open.set(request, { beganMs: performance.now(), isLongLived, hasFailed: false });
+    this.#increment(Counter.begun);
+    return request;
+  }
+
+  /** Ends a request, unless it has ended already. */
+  end(request: RequestScope, hasError: boolean): void {
+    const open = this.#open.get(request);
+    this.#open.delete(request);
+    if (open === undefined || open.hasFailed) {
+      return;
+    }
+    const ageMs = performance.now() - open.beganMs;
+    const isLongLived = open.isLongLived();
+    const isInTime = isLongLived || ageMs < this.#timeoutMs;
+    const hasFinished = isInTime && (request.ok ?? (!hasError && (request.status ?? 0) < 500));
+    this.#hasProgressed ||= isInTime;
+    this.#increment(hasFinished ? Counter.finished : Counter.failed);
+    this.#increment(isLongLived ? Counter.longLived : bucketOf(ageMs));
+    if (!isLongLived && request.clientLeft !== undefined) {
+      this.#increment(Counter.watched);
+      if (request.clientLeft && hasFinished) {
+        this.#increment(Counter.abandoned);
+      }
+    }
+  }
+
+  async run<T>(handler: (request: RequestScope) => T | PromiseLike<T>): Promise<T> {
+    const request = this.begin();
+    let hasError = true;
     try {
       const result = await handler(request);
-      hasReturned = true;
+      hasError = false;
       return result;
     } finally {
-      this.#open.delete(request);
-      if (!open.hasFailed) {
-        const isInTime = request.longLived === true || performance.now() - open.beganMs < this.#timeoutMs;
-        const isOk = request.ok ?? (hasReturned && (request.status ?? 0) < 500);
-        this.#hasProgressed ||= isInTime;
-        this.#counts[isOk && isInTime ? "finished" : "failed"]++;
-      }
+      this.end(request, hasError);
     }
   }
 
@@ -65,12 +112,13 @@ export class Requests {
       return [frames, []];
     }
     let isStalling = false;
-    for (const [request, open] of this.#open) {
-      if (request.longLived !== true) {
+    for (const open of this.#open.values()) {
+      if (!open.isLongLived()) {
         const ageMs = performance.now() - open.beganMs;
         if (ageMs >= this.#timeoutMs && !open.hasFailed) {
           open.hasFailed = true;
-          this.#counts.failed++;
+          this.#increment(Counter.failed);
+          this.#increment(bucketOf(ageMs));
         }
         // The agent's patience then ends just as the request is overdue.
         isStalling ||= ageMs + HUNG_AFTER_MS >= this.#timeoutMs;
@@ -78,10 +126,9 @@ export class Requests {
     }
     const own = this.#hasProgressed ? Activity.active : isStalling ? Activity.quiet : Activity.idle;
     const replaces = frames <= Activity.idle && (this.options.hasFrames !== true || own === Activity.quiet);
-    const { begun, finished, failed } = this.#counts;
-    const numbers = Buffer.alloc(12);
-    [begun, finished, failed].forEach((number, at) => numbers.writeUInt32LE(number, 4 * at));
-    this.#counts = { begun: 0, finished: 0, failed: 0 };
+    const numbers = Buffer.alloc(this.#counts.byteLength);
+    this.#counts.forEach((number, at) => numbers.writeUInt32LE(number, 4 * at));
+    this.#counts.fill(0);
     this.#hasProgressed = false;
     return [replaces ? own : frames, [numbers]];
   }

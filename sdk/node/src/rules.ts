@@ -3,6 +3,7 @@ import { write } from "node:fs";
 
 import { type Answer, answers, type Rolled, rolled } from "./answer.js";
 import { Broken, isTransient, Link, post, Problem, type Reply } from "./link.js";
+import { HttpRequests, type Middleware, type MiddlewareOptions } from "./middleware.js";
 import { Activity, atExit, ending, settleSoon } from "./progress.js";
 import { playerId } from "./player.js";
 import {
@@ -17,7 +18,7 @@ import {
 } from "./question.js";
 import { Requests, type RequestScope, type ServiceOptions } from "./requests.js";
 import type { Values } from "./values.js";
-import type { Version } from "./version.js";
+import type { Value, Version } from "./version.js";
 import { backoffMs, Condition } from "./wait.js";
 
 const EVALUATE = 1;
@@ -28,6 +29,8 @@ const RESOLVE = 5;
 const PLAYER_BYTES_MAX = 1 << 16;
 const PROGRESS_PERIOD_MS = 500;
 const TIMEOUT_MS = 5_000;
+/** Far above a round trip to a busy agent, and below the patience of a service's clients. */
+const FLAG_TIMEOUT_MS = 250;
 const LATE = "the agent did not answer in time";
 
 /** Selects the agent, the channel and the scope. */
@@ -48,6 +51,8 @@ export interface Options {
   readonly ca?: string | undefined;
   /** The request timeout, which also applies while the agent is unreachable. Defaults to 5,000. */
   readonly timeoutMs?: number | undefined;
+  /** How long `flag` waits for an agent that is connected but does not answer. Defaults to 250. */
+  readonly flagTimeoutMs?: number | undefined;
   /**
    * The names of the data tables and `files` blocks to keep in this process. Defaults to all of them. Text and
    * list parameters are always available.
@@ -79,6 +84,17 @@ export interface Roll {
   readonly context?: Asked;
 }
 
+/** The result of `Rules.flag`. */
+export interface Flag<T> {
+  readonly value: T;
+  /** Whether `value` is the caller's fallback. */
+  readonly fellBack: boolean;
+  /** The source of the value, as in `Version.variant`, unless it fell back. */
+  readonly variant?: string | undefined;
+  /** The reason why it fell back. */
+  readonly error?: Error;
+}
+
 /** Connects to the agent. Rejects if the agent refuses the request or does not respond. */
 export async function open(options: Options = {}): Promise<Rules> {
   const rules = new Rules(options);
@@ -93,6 +109,9 @@ export class Rules {
   readonly #closing = new AbortController();
   #activity: number = Activity.active;
   readonly #requests = new Requests();
+  readonly #http = new HttpRequests(this.#requests);
+  /** A link that owes a flag's answer beyond its time. */
+  #stalled: Link | undefined;
   #reporting: NodeJS.Timeout | undefined;
   /** Notified when there is a link, and on closing. */
   readonly #changed = new Condition();
@@ -162,6 +181,19 @@ export class Rules {
     return this.#requests.run(handler);
   }
 
+  /**
+   * Returns a middleware for Express that counts every request: `app.use(rules.middleware())`, before the routes. It
+   * declares a web service, like `serveRequests`.
+   */
+  middleware(options: MiddlewareOptions = {}): Middleware {
+    return this.#http.middleware(options);
+  }
+
+  /** Returns the scope that `middleware` opened for an HTTP request. If there is none, the result has no effect. */
+  requestOf(request: object): RequestScope {
+    return this.#http.scopeOf(request);
+  }
+
   #report(): void {
     const version = this.#current();
     const [activity, counts] = this.#requests.take(this.#activity);
@@ -220,14 +252,29 @@ export class Rules {
    * an id, a UUID or other text; without a time, the values follow their schedules. Call this again on a change.
    */
   async for(player: bigint | number | string, nowMs: bigint | number = 0): Promise<Version> {
-    const key = Buffer.from(typeof player === "string" ? player : String(playerId(player)));
-    if (key.length > PLAYER_BYTES_MAX) {
-      throw new RangeError(`the player has ${String(key.length)} bytes, limit ${String(PLAYER_BYTES_MAX)}`);
+    const parts = packPlayer(player, nowMs);
+    return resolved(await this.#ask(RESOLVE, () => parts));
+  }
+
+  /**
+   * Reads one parameter for a player, and never rejects. It returns the fallback at once while the agent is
+   * unreachable, and after `flagTimeoutMs` if it does not answer. A parameter that is missing, or of another type than
+   * the fallback, falls back too, and is a failed read.
+   */
+  flag(name: string, player: bigint | number | string, fallback: boolean): Promise<Flag<boolean>>;
+  flag(name: string, player: bigint | number | string, fallback: number): Promise<Flag<number>>;
+  flag(name: string, player: bigint | number | string, fallback: string): Promise<Flag<string>>;
+  async flag(name: string, player: bigint | number | string, fallback: Value["value"]): Promise<Flag<Value["value"]>> {
+    try {
+      const version = resolved(await this.#askOnce(RESOLVE, packPlayer(player, 0)));
+      const value = version.typed(name, typeof fallback);
+      if (value === undefined) {
+        throw new RangeError(`${version.version} has no parameter \`${name}\` that is a ${typeof fallback}`);
+      }
+      return { value, fellBack: false, variant: version.variant(name) };
+    } catch (error) {
+      return { value: fallback, fellBack: true, error: error as Error };
     }
-    const time = Buffer.alloc(8);
-    time.writeBigInt64LE(BigInt(nowMs));
-    const { version, body } = await this.#ask(RESOLVE, () => [time, key]);
-    return version.with(JSON.parse(new TextDecoder().decode(body)) as Values);
   }
 
   /** Rolls a loot table. */
@@ -387,6 +434,30 @@ export class Rules {
     return this.#changed.until(() => this.#link !== undefined || this.#closed, timeoutMs);
   }
 
+  /** Asks on the current connection only. After a timeout, it fails at once until the agent has caught up. */
+  async #askOnce(kind: number, parts: Uint8Array[]): Promise<Reply> {
+    this.#activity = Activity.active;
+    const link = this.#link;
+    if (link === undefined || this.#closed) {
+      throw new Error(this.#closed ? "the rules are closed" : "the agent is unreachable");
+    }
+    if (link === this.#stalled) {
+      throw new Error(LATE);
+    }
+    const reply = link.ask(kind, parts);
+    try {
+      return await within(Date.now() + (this.options.flagTimeoutMs ?? FLAG_TIMEOUT_MS), reply);
+    } catch (error) {
+      // If the error is the reply's own, this is undone before the caller resumes.
+      this.#stalled = link;
+      const resume = (): void => {
+        this.#stalled = undefined;
+      };
+      reply.then(resume, resume);
+      throw error;
+    }
+  }
+
   /** A connection that breaks is no answer: what is asked changes nothing, so it is asked again on the next one. */
   async #ask(kind: number, lay: () => Uint8Array[]): Promise<Reply> {
     this.#activity = Activity.active;
@@ -412,6 +483,20 @@ export class Rules {
   }
 }
 
+function packPlayer(player: bigint | number | string, nowMs: bigint | number): Uint8Array[] {
+  const key = Buffer.from(typeof player === "string" ? player : String(playerId(player)));
+  if (key.length > PLAYER_BYTES_MAX) {
+    throw new RangeError(`the player has ${String(key.length)} bytes, limit ${String(PLAYER_BYTES_MAX)}`);
+  }
+  const time = Buffer.alloc(8);
+  time.writeBigInt64LE(BigInt(nowMs));
+  return [time, key];
+}
+
+function resolved({ version, body }: Reply): Version {
+  return version.with(JSON.parse(new TextDecoder().decode(body)) as Values);
+}
+
 /** Encodes the valid contexts, and returns the problems of the others by index. */
 function packBatch(asked: readonly Asked[], version: Version) {
   const invalid = new Map<number, Problem>();
@@ -434,7 +519,8 @@ async function within<T>(deadline: number, promise: Promise<T>): Promise<T> {
     const fail = (): void => {
       reject(new Error(LATE));
     };
-    timer = setTimeout(fail, Math.max(deadline - Date.now(), 0));
+    // After a busy spell, Node runs timers before it reads the answers that arrived meanwhile.
+    timer = setTimeout(() => setImmediate(fail), Math.max(deadline - Date.now(), 0));
   });
   try {
     return await Promise.race([promise, late]);

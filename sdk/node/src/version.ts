@@ -174,6 +174,13 @@ export class Version {
     return this.reads.count(Read.param, name, this.#choose(name)?.text ?? this.#content.texts.get(name));
   }
 
+  /** A parameter's value or text. One of another JavaScript type is a failed read. @internal */
+  typed(name: string, type: string): Value["value"] | undefined {
+    const choice = this.#choose(name);
+    const value = (choice?.one ?? this.#params.get(name))?.value ?? choice?.text ?? this.#content.texts.get(name);
+    return this.reads.count(Read.param, name, typeof value === type ? value : undefined);
+  }
+
   /** The items of a list parameter in the game's zone and shard. */
   list(name: string): readonly Cell[] | undefined {
     return this.reads.count(Read.param, name, this.#choose(name)?.list ?? this.#content.lists.get(name));

@@ -9,9 +9,12 @@ mod dotnet;
 mod events;
 mod exits;
 mod go;
+mod go_services;
 mod java;
+mod node_services;
 mod pins;
 mod project;
+mod python_services;
 mod reports;
 mod services;
 

@@ -218,8 +218,10 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         "src/cairn_game/_inputs.py",
         "src/cairn_game/_native.py",
         "src/cairn_game/_values.py",
+        "src/cairn_game/asgi.py",
         "src/cairn_game/events.py",
         "src/cairn_game/py.typed",
+        "src/cairn_game/wsgi.py",
     ] {
         copy(&format!("sdk/python/{file}"), &tree.join(file))?;
     }

@@ -75,7 +75,7 @@ pub(crate) fn live_state_dir(image: Vec<u8>) -> tempfile::TempDir {
 }
 
 /// An open handle that is closed on drop.
-pub(crate) struct Rules(pub(crate) *mut cairn_rules, tempfile::TempDir);
+pub(crate) struct Rules(pub(crate) *mut cairn_rules, pub(crate) tempfile::TempDir);
 
 impl Rules {
     pub(crate) fn open() -> Rules {

@@ -9,4 +9,5 @@ mod contract;
 mod events;
 mod header;
 mod scheduled;
+mod streams;
 mod targeting;

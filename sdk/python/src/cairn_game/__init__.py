@@ -16,7 +16,7 @@ import time as _time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from . import _fork, _native
 from ._content import Cell, Content, Row, Table
@@ -27,6 +27,7 @@ from ._inputs import player_id
 from ._native import Agent, Kind, Status
 from ._native import decode as _text
 from ._request import RequestScope
+from ._request import is_failure as _is_failure
 from ._values import EPOCH, MILLISECOND, Plain, Resolved, Value
 
 if TYPE_CHECKING:
@@ -62,6 +63,7 @@ HOST: Final = "@host"
 """In place of a zone or shard, selects that of the host's agent."""
 
 _TIMEOUT_MAX: Final = 86_400
+_Item = TypeVar("_Item")
 
 Misses = dict[tuple[str, str], int]
 """One player's pity counters: a map from (table, entry) to misses."""
@@ -207,6 +209,11 @@ class Rules:
     turns, so use one per thread for the best performance.
     """
 
+    _is_service = False
+    """Whether :meth:`serve_requests` was called."""
+    _has_context = False
+    """Whether the library may still hold the context of the last evaluation."""
+
     def __init__(
         self,
         state: str | _os.PathLike[str],
@@ -231,14 +238,33 @@ class Rules:
     def _run(self, function: Callable[..., int], *arguments: object) -> None:
         self._handle.call(lambda handle: _check(function(handle, *arguments)))
 
+    def _read(self, work: Callable[[_native.Handle], _Item]) -> _Item:
+        """Run a call that needs no context, and that updates a process with only streams open."""
+        if not RequestScope._has_streamed:
+            return self._handle.call(work)
+
+        def updated(handle: _native.Handle) -> _Item:
+            self._discard_context(handle)
+            return work(handle)
+
+        return self._handle.call(updated)
+
+    def _discard_context(self, handle: _native.Handle) -> None:
+        """Let the library update: it keeps the version of a context, because rolls may follow."""
+        # An interrupted call still needs its context.
+        if self._has_context and RequestScope._has_streamed and self._handle.depth == 1:
+            if _native.HAS_STREAMS:
+                _native.library.cairn_end(handle)
+            self._has_context = False
+
     def pinned(self) -> Rules:
         """Return rules that stay on the version in effect, for one match.
 
         Their :meth:`update` applies only kill switches. Closing them reports neither an exit nor a
         crash.
         """
-        handle = _native.Handle()
-        self._run(_native.library.cairn_open_pinned, _native.byref(handle))
+        handle, call = _native.Handle(), _native.library.cairn_open_pinned
+        self._read(lambda rules: _check(call(rules, _native.byref(handle))))
         pinned = Rules.__new__(Rules)
         pinned._handle = _fork.RulesHandle(handle, is_pinned=True)
         return pinned
@@ -301,13 +327,29 @@ class Rules:
             message = f"the timeout is {timeout} s; it must be above 0, and at most {_TIMEOUT_MAX}"
             raise ValueError(message)
         self._run(_native.library.cairn_serve_requests, max(1, round(timeout * 1000)), has_frames)
+        self._is_service = True
+
+    def _declare_service(self) -> None:
+        if not self._is_service:
+            self.serve_requests()
 
     @_contextlib.contextmanager
     def request(self) -> Iterator[RequestScope]:
         """Update the rules, and count the ``with`` block as one request. An error is a failure.
 
-        The first one declares a service, unless :meth:`serve_requests` has.
+        Werkzeug's and Starlette's ``HTTPException`` below 500 and Django's ``Http404`` are none.
+        The first request declares a service, unless :meth:`serve_requests` has.
         """
+        scope, raised = self._begin_request(), False
+        try:
+            yield scope
+        except BaseException as error:
+            raised = _is_failure(error)
+            raise
+        finally:
+            scope._end(raised=raised)
+
+    def _begin_request(self) -> RequestScope:
         raw, changed = _native.Handle(), _native.c_bool()
 
         def work(handle: _native.Handle) -> None:
@@ -317,15 +359,7 @@ class Rules:
                 _check(begin(handle, _native.byref(changed), _native.byref(raw)))
 
         self._handle.call(work)
-        scope, raised = RequestScope(raw, changed=changed.value), False
-        try:
-            yield scope
-        except BaseException as error:
-            # Timeouts cancel a handler with errors that are no Exception.
-            raised = not isinstance(error, GeneratorExit)
-            raise
-        finally:
-            scope._end(raised=raised)
+        return RequestScope(raw, changed=changed.value)
 
     def update(self) -> bool:
         """Poll for a new version; call it about once a frame.
@@ -375,7 +409,7 @@ class Rules:
                 live.stale_ms * MILLISECOND,
             )
 
-        return self._handle.call(work)
+        return self._read(work)
 
     def backend(self) -> Backend:
         """Return whether the version in effect runs as machine code, and if not, why."""
@@ -389,8 +423,8 @@ class Rules:
 
     def pin(self) -> Content:
         """Pin the version in effect, to read its content. Pin again if ``update`` returns True."""
-        pinned = _native.Handle()
-        self._run(_native.library.cairn_pin, _native.byref(pinned))
+        pinned, call = _native.Handle(), _native.library.cairn_pin
+        self._read(lambda handle: _check(call(handle, _native.byref(pinned))))
         return Content(pinned)
 
     def param(self, name: str) -> Value:
@@ -404,7 +438,7 @@ class Rules:
             _check(call(handle, name.encode(), _native.byref(value)))
             return _value(value)
 
-        return self._handle.call(work)
+        return self._read(work)
 
     def param_for(self, name: str, player: int | UUID | str, now_ms: int = 0) -> Resolved[Plain]:
         """Return a parameter's Python value and its variant, for a player (0 for none).
@@ -418,7 +452,7 @@ class Rules:
             _check(call(handle, name.encode(), player_id(player), now_ms, *into))
             return Resolved(_value(value).value, _text(variant))
 
-        return self._handle.call(work)
+        return self._read(work)
 
     def eval(
         self,
@@ -474,6 +508,7 @@ class Rules:
 
         def work(handle: _native.Handle) -> Answer:
             if on is None:
+                self._discard_context(handle)
                 status = library.cairn_roll(handle, name, count, seed, lent, given, into)
             else:
                 self._begin(handle, on, fields or {}, now_ms, seed, player, {}, {})
@@ -491,8 +526,8 @@ class Rules:
             with self.pinned() as pin:
                 return pin._evaluate(work)
 
-    @staticmethod
     def _begin(
+        self,
         handle: _native.Handle,
         on: str,
         fields: Mapping[str, Plain],
@@ -504,6 +539,7 @@ class Rules:
     ) -> None:
         library = _native.library
         now = _time.time_ns() // 1_000_000 if now_ms is None else now_ms
+        self._has_context = True
         _check(library.cairn_begin(handle, on.encode(), now, seed, player_id(player)))
         for name, value in fields.items():
             _check(library.cairn_set_text(handle, name.encode(), _plain(value).encode()))

@@ -302,6 +302,10 @@ def _load() -> CDLL:
     for end in (library.cairn_release, library.cairn_request_end):
         end.argtypes = (Handle, c_bool)
         end.restype = None
+    if hasattr(library, "cairn_end"):
+        library.cairn_end.argtypes = (Handle,)
+        library.cairn_request_client_left.argtypes = (Handle, c_bool)
+        library.cairn_request_client_left.restype = None
     library.cairn_content_file_at.argtypes = (Handle, c_size_t, POINTER(File))
     library.cairn_content_file_at.restype = c_bool
     library.cairn_list_next.argtypes = (POINTER(Cell), POINTER(Cell))
@@ -310,3 +314,5 @@ def _load() -> CDLL:
 
 
 library = _load()
+HAS_STREAMS = hasattr(library, "cairn_end")
+"""Whether the library is of 0.11 or later, and so follows streams and counts departed clients."""

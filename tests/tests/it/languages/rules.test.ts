@@ -147,6 +147,75 @@ await test("an unreadable version is reported and retried while the last one ser
   rules.close();
 });
 
+await test("a flag is the player's parameter, and falls back if that is missing or of another type", async (context) => {
+  const rules = await open({ flagTimeoutMs: 600_000 });
+  context.after(() => rules.close());
+  let read = 0;
+  for (const player of [0, 1, 7, "ann"]) {
+    const version = await rules.for(player);
+    for (const name of Object.keys((version.about as { values?: { params: object } }).values?.params ?? {})) {
+      const value = version.param(name)?.value ?? version.text(name);
+      const flags = await Promise.all([
+        rules.flag(name, player, false),
+        rules.flag(name, player, -1),
+        rules.flag(name, player, "none"),
+      ]);
+      const found = value === undefined ? [] : [{ value, fellBack: false, variant: version.variant(name) }];
+      assert.deepEqual(flags.filter(({ fellBack }) => !fellBack), found);
+      read += found.length;
+    }
+  }
+  assert.ok(read > 0);
+  const { value, fellBack, error } = await rules.flag("absent", 1, true);
+  assert.deepEqual([value, fellBack], [true, true]);
+  assert.match(String(error), /no parameter `absent`/);
+});
+
+/** Opens rules on a mock agent, whose version has the flag `on`. */
+async function withFlag(name: string, flagTimeoutMs: number) {
+  const { options, accept } = mock(name);
+  const opening = open({ ...options, flagTimeoutMs });
+  const { socket } = await accept();
+  socket.write(UPGRADE);
+  announce(socket, "1", { params: [{ name: "on", type: "bool", raw: "1" }] });
+  const rules = await opening;
+  const answer = (): boolean => socket.write(Buffer.from([2, 0, 0, 0, 21, 0, 0, 0, ...Buffer.from("{}")]));
+  const read = async (): Promise<unknown> => {
+    const { value, fellBack, error } = await rules.flag("on", 1, false);
+    assert.deepEqual([value, fellBack], [error === undefined, error !== undefined]);
+    return error?.message ?? value;
+  };
+  return { rules, socket, answer, read };
+}
+
+await test("a flag falls back when the connection is lost, while it is, and after closing", async () => {
+  const { rules, socket, read } = await withFlag("lost", 600_000);
+  const during = read();
+  await once(socket, "data");
+  socket.destroy();
+  assert.equal(await during, "the connection to the agent ended");
+  assert.equal(await read(), "the agent is unreachable");
+  rules.close();
+  assert.equal(await read(), "the rules are closed");
+});
+
+await test("a frozen agent delays one flag, and a busy process is not taken for one", async () => {
+  const { rules, socket, answer, read } = await withFlag("frozen", 1);
+  assert.match(String(await read()), /in time/);
+  const nextTurn = new Promise((resolve) => setImmediate(resolve, "it waited"));
+  assert.match(String(await Promise.race([read(), nextTurn])), /in time/);
+  answer();
+  announce(socket, "2", { params: [{ name: "on", type: "bool", raw: "1" }] });
+  await new Promise((resolve) => rules.onChange(resolve));
+  await new Promise(setImmediate);
+  const reading = read();
+  answer();
+  // The timer is then due before the answer is read.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+  assert.equal(await reading, true);
+  rules.close();
+});
+
 await test("signals stay the game's, and closing is safe during a call, at a signal and at exit", async () => {
   const stderr = await run(`require("cairn").open({ timeoutMs: 600000 }).then((rules) => {
     assert.deepEqual(process.eventNames().filter((name) => /^SIG(TERM|INT|HUP)/.test(String(name))), []);

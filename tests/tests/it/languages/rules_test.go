@@ -3,13 +3,20 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"log"
+	"math"
+	"mime/multipart"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -51,9 +58,13 @@ func start[T any](call func() T) <-chan T {
 }
 
 func openMock(listener net.Listener, options cairn.Options) (*cairn.Rules, net.Conn) {
+	return openMockOn(listener, options, `{"digest": "1"}`)
+}
+
+func openMockOn(listener net.Listener, options cairn.Options, version string) (*cairn.Rules, net.Conn) {
 	opened := start(func() *cairn.Rules { return must(cairn.Open(background, options)) })
 	conn, _ := respond(listener, upgrade)
-	announce(conn, `{"digest": "1"}`)
+	announce(conn, version)
 	return <-opened, conn
 }
 
@@ -180,4 +191,302 @@ func TestTheSeedZeroWarnsOnce(t *testing.T) {
 	question := cairn.Question{On: "login"}
 	must(rules.Eval(background, question, question))
 	must(io.ReadAll(os.Stdin))
+}
+
+func nextFrame(conn net.Conn) (kind uint32, body []byte) {
+	var head [2]uint32
+	check(binary.Read(conn, binary.LittleEndian, &head))
+	body = make([]byte, head[0])
+	must(io.ReadFull(conn, body))
+	return head[1], body
+}
+
+// counted is the counters 1 to 5 of docs/socket.md, and the sum of the buckets.
+type counted struct{ finished, failed, longLived, watched, abandoned, timed uint32 }
+
+var (
+	answered     = counted{finished: 1, watched: 1, timed: 1}
+	abandoned    = counted{finished: 1, watched: 1, abandoned: 1, timed: 1}
+	failed       = counted{failed: 1, watched: 1, timed: 1}
+	streamed     = counted{finished: 1, longLived: 1}
+	failedStream = counted{failed: 1, longLived: 1}
+)
+
+// openService opens rules on a mock that asks for progress frames. Their version has the empty name.
+func openService(t *testing.T, listener net.Listener, options cairn.Options) (*cairn.Rules, net.Conn) {
+	rules, conn := openMockOn(listener, options, `{"progress": true}`)
+	t.Cleanup(rules.Finish)
+	return rules, conn
+}
+
+// awaitEnd adds up progress frames until a request has ended. It also returns the last bucket that is in use.
+func awaitEnd(conn net.Conn) (sum counted, bucket int) {
+	for sum.finished+sum.failed == 0 {
+		var counters [38]uint32
+		_, body := nextFrame(conn)
+		// The activity, the reads and two empty strings come first.
+		padded := append(body[4+24+2+2:], make([]byte, 4*len(counters))...)
+		check(binary.Read(bytes.NewReader(padded), binary.LittleEndian, &counters))
+		sum = counted{counters[1], counters[2], counters[3], counters[4], counters[5], 0}
+		for at, count := range counters[6:] {
+			if sum.timed += count; count > 0 {
+				bucket = at
+			}
+		}
+	}
+	return sum, bucket
+}
+
+// exchange is one request to a real server, as its handler sees it.
+type exchange struct {
+	http.ResponseWriter
+	request *http.Request
+	cancel  func()
+}
+
+// leave makes the client give up, and waits until the server knows.
+func (one exchange) leave() {
+	one.cancel()
+	<-one.request.Context().Done()
+}
+
+func (one exchange) flush() { one.ResponseWriter.(http.Flusher).Flush() }
+
+// send runs a handler for one request, and returns once the middleware has.
+func send(middleware func(http.Handler) http.Handler, target, accept string, handle func(exchange)) {
+	ctx, cancel := context.WithCancel(background)
+	defer cancel()
+	handler := middleware(http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
+		handle(exchange{response, request, cancel})
+	}))
+	ended := make(chan struct{})
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(response http.ResponseWriter, request *http.Request) {
+		defer close(ended)
+		handler.ServeHTTP(response, request)
+	}))
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.Start()
+	defer server.Close()
+	request := must(http.NewRequestWithContext(ctx, http.MethodGet, server.URL+target, nil))
+	request.Header.Set("Accept", accept)
+	if response, err := server.Client().Do(request); err == nil {
+		_, _ = io.Copy(io.Discard, response.Body)
+	}
+	<-ended
+}
+
+// proxyTo forwards to a backend that has begun its response, and then calls interrupt.
+func proxyTo(interrupt func(exchange)) func(exchange) {
+	return func(one exchange) {
+		hasBegun := make(chan struct{})
+		backend := httptest.NewServer(http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
+			response.(http.Flusher).Flush()
+			<-hasBegun
+			interrupt(one)
+			panic(http.ErrAbortHandler)
+		}))
+		defer backend.Close()
+		forward := httputil.NewSingleHostReverseProxy(must(url.Parse(backend.URL)))
+		forward.ErrorLog = log.New(io.Discard, "", 0)
+		forward.ModifyResponse = func(*http.Response) error {
+			one.WriteHeader(http.StatusOK)
+			close(hasBegun)
+			return nil
+		}
+		forward.ServeHTTP(one.ResponseWriter, one.request)
+	}
+}
+
+func TestTheMiddlewareCountsEachKindOfRequest(t *testing.T) {
+	const stream = "text/event-stream"
+	// The type is removed afterwards, so the middleware must have seen it while the stream was open.
+	quietStream := func(one exchange) {
+		one.Header().Set("Content-Type", "Text/Event-Stream; charset=utf-8")
+		one.flush()
+		one.Header().Del("Content-Type")
+	}
+	cases := []struct {
+		name, accept string
+		want         counted
+		handle       func(exchange)
+	}{
+		{"no body", "", answered, func(exchange) {}},
+		{"404", "", answered, func(one exchange) { one.WriteHeader(404) }},
+		{"500", "", failed, func(one exchange) { one.WriteHeader(500) }},
+		{"500 after the headers", "", failed, func(one exchange) { one.flush(); one.WriteHeader(500) }},
+		{"panic after the headers", "", failed, func(one exchange) { one.flush(); panic("a bug") }},
+		{"left without a response", "", abandoned, exchange.leave},
+		{"left before the response", "", abandoned, func(one exchange) { one.leave(); fmt.Fprint(one, "late") }},
+		{"left after early hints", "", abandoned, func(one exchange) { one.WriteHeader(103); one.leave() }},
+		{"left after the status", "", answered, func(one exchange) { one.WriteHeader(200); one.leave() }},
+		{"left after a write", "", answered, func(one exchange) { fmt.Fprint(one, "a"); one.leave() }},
+		{"left after a flush", "", answered, func(one exchange) { one.flush(); one.leave() }},
+		{"left before a 500", "", failed, func(one exchange) { one.leave(); one.WriteHeader(500) }},
+		{"left before a panic", "", failed, func(one exchange) { one.leave(); panic("a bug") }},
+		{"left before an abort", "", abandoned, func(one exchange) { one.leave(); panic(http.ErrAbortHandler) }},
+		{"a proxy's client leaves", "", answered, proxyTo(exchange.leave)},
+		{"a proxy's backend breaks", "", failed, proxyTo(func(exchange) {})},
+		{"a quiet stream", "", streamed, func(one exchange) { quietStream(one); one.leave() }},
+		{"a stream that panics", "", failedStream, func(one exchange) { quietStream(one); panic("a bug") }},
+		{"a stream with unsent headers", stream, streamed, func(one exchange) { one.Header().Set("Vary", "*"); one.leave() }},
+		{"a stream that never begins", stream, abandoned, exchange.leave},
+		{"a stream is only one choice", stream + ";q=0.5, application/json", answered, func(exchange) {}},
+		{"a long poll", "", streamed, func(one exchange) { cairn.RequestOf(one.request.Context()).SetLongLived(); one.leave() }},
+		{"a websocket", "", streamed, func(one exchange) {
+			conn, _, err := one.ResponseWriter.(http.Hijacker).Hijack()
+			check(must(conn, err).Close())
+		}},
+	}
+	listener, options := mock(t)
+	var conns []net.Conn
+	for _, one := range cases {
+		rules, conn := openService(t, listener, options)
+		conns = append(conns, conn)
+		send(rules.Middleware, "/", one.accept, one.handle)
+	}
+	for at, one := range cases {
+		if got, _ := awaitEnd(conns[at]); got != one.want {
+			t.Errorf("%s: got %+v, want %+v", one.name, got, one.want)
+		}
+	}
+}
+
+func TestOnlyExcludedPathsAreNotCounted(t *testing.T) {
+	listener, options := mock(t)
+	rules, conn := openService(t, listener, options)
+	middleware, isServed := rules.MiddlewareExcept("/healthz"), false
+	send(middleware, "/healthz?full", "", func(exchange) { isServed = true })
+	send(middleware, "/healthz/shop", "", func(one exchange) { one.WriteHeader(500) })
+	got, _ := awaitEnd(conn)
+	equal(t, got, failed)
+	equal(t, isServed, true)
+}
+
+func TestTheServersOwnDeadlineIsNoDepartedClient(t *testing.T) {
+	listener, options := mock(t)
+	rules, conn := openService(t, listener, options)
+	middleware := func(next http.Handler) http.Handler {
+		return http.TimeoutHandler(rules.Middleware(next), time.Nanosecond, "")
+	}
+	send(middleware, "/", "", func(one exchange) { <-one.request.Context().Done() })
+	got, _ := awaitEnd(conn)
+	equal(t, got, answered)
+}
+
+func TestServeCountsDurationsAndWatchesOnlyIfTold(t *testing.T) {
+	listener, options := mock(t)
+	rules, conn := openService(t, listener, options)
+	began := time.Now()
+	check(rules.Serve(func(*cairn.Request) error { time.Sleep(20 * time.Millisecond); return nil }))
+	atMostMs := time.Since(began).Seconds() * 1000
+	got, bucket := awaitEnd(conn)
+	equal(t, got, counted{finished: 1, timed: 1})
+	equal(t, bucket >= 9 && math.Pow(2, float64(bucket-1)/2) < atMostMs, true)
+
+	check(rules.Serve(func(request *cairn.Request) error { request.SetClientLeft(true); return nil }))
+	got, _ = awaitEnd(conn)
+	equal(t, got, abandoned)
+
+	// An overdue request counts while it is open, and only then.
+	rules.ServeRequests(cairn.ServiceOptions{Timeout: time.Nanosecond})
+	check(rules.Serve(func(*cairn.Request) error { got, _ = awaitEnd(conn); return nil }))
+	equal(t, got, counted{failed: 1, timed: 1})
+	rules.ServeRequests(cairn.ServiceOptions{})
+	check(rules.Serve(func(request *cairn.Request) error { request.SetLongLived(); return nil }))
+	got, _ = awaitEnd(conn)
+	equal(t, got, streamed)
+}
+
+func TestTheMiddlewareDeletesUploadsAndPassesOnPanics(t *testing.T) {
+	rules, _ := openMock(mock(t))
+	defer rules.Finish()
+	folder, body := t.TempDir(), &bytes.Buffer{}
+	t.Setenv("TMPDIR", folder)
+	form := multipart.NewWriter(body)
+	must(must(form.CreateFormFile("replay", "replay")).Write(make([]byte, 100)))
+	check(form.Close())
+	left, cancel := context.WithCancel(background)
+	cancel()
+	request := httptest.NewRequest(http.MethodPost, "/", body).WithContext(left)
+	request.Header.Set("Content-Type", form.FormDataContentType())
+	defer func() {
+		equal(t, recover() == http.ErrAbortHandler, true)
+		equal(t, len(must(os.ReadDir(folder))), 0)
+	}()
+	rules.Middleware(http.HandlerFunc(func(_ http.ResponseWriter, request *http.Request) {
+		check(request.ParseMultipartForm(1))
+		equal(t, len(must(os.ReadDir(folder))), 1)
+		panic(http.ErrAbortHandler)
+	})).ServeHTTP(httptest.NewRecorder(), request)
+}
+
+// brokenWriter is like the server's writer since Go 1.20, after its client has left.
+type brokenWriter struct{ *httptest.ResponseRecorder }
+
+func (brokenWriter) FlushError() error { return io.ErrClosedPipe }
+
+type wrappedWriter struct{ http.ResponseWriter }
+
+func (writer wrappedWriter) Unwrap() http.ResponseWriter { return writer.ResponseWriter }
+
+func TestTheMiddlewarePassesOnFlushErrors(t *testing.T) {
+	rules, _ := openMock(mock(t))
+	defer rules.Finish()
+	working := httptest.NewRecorder()
+	for writer, want := range map[http.ResponseWriter]error{
+		working:                                nil,
+		brokenWriter{working}:                  io.ErrClosedPipe,
+		wrappedWriter{brokenWriter{working}}:   io.ErrClosedPipe,
+		struct{ http.ResponseWriter }{working}: http.ErrNotSupported,
+	} {
+		rules.Middleware(http.HandlerFunc(func(response http.ResponseWriter, _ *http.Request) {
+			equal(t, response.(interface{ FlushError() error }).FlushError() == want, true)
+		})).ServeHTTP(writer, httptest.NewRequest(http.MethodGet, "/", nil))
+	}
+	equal(t, working.Flushed, true)
+}
+
+func TestAFlagFallsBackOnlyIfItCannotBeRead(t *testing.T) {
+	rules := must(cairn.Open(background, cairn.Options{}))
+	defer rules.Finish()
+	value, variant, err := rules.ParamFor(background, "season", 17, time.Time{})
+	flag := rules.Flag(background, "season", 17, cairn.Value{Raw: 99})
+	equal(t, !flag.FellBack && flag.Err == nil && flag.Value == must(value, err) && flag.Variant == variant, true)
+	flag = rules.Flag(background, "nobody", 17, cairn.Value{Raw: 99})
+	equal(t, flag.FellBack && flag.Raw == 99 && errors.Is(flag.Err, cairn.ErrNoParam), true)
+}
+
+func TestAFlagDoesNotWaitForAFrozenOrLostAgent(t *testing.T) {
+	// A read that waited would end with its context's error.
+	ended, cancel := context.WithCancel(background)
+	cancel()
+	fallsBack := func(flag cairn.Flag) {
+		t.Helper()
+		equal(t, flag.FellBack && flag.Bool() && flag.Err == cairn.ErrUnreachable, true)
+	}
+	listener, options := mock(t)
+	// The second agent is older than 0.10.
+	for _, version := range []string{`{"digest": "1", "param": true}`, `{"digest": "1"}`} {
+		rules, conn := openMockOn(listener, options, version)
+		read := func(ctx context.Context) cairn.Flag { return rules.Flag(ctx, "shop", 7, cairn.Value{Raw: 1}) }
+		fallsBack(read(background))
+		for read(ended).Err != cairn.ErrUnreachable {
+			// The silence began a moment after the first read did.
+		}
+
+		// The agent thaws: it answers, and the new version shows that the answer has arrived.
+		changed := rules.Changed()
+		nextFrame(conn)
+		check(binary.Write(conn, binary.LittleEndian, []uint32{0, 21}))
+		announce(conn, strings.Replace(version, "1", "2", 1))
+		<-changed
+		inFlight := start(func() cairn.Flag { return read(background) })
+		nextFrame(conn)
+		check(conn.Close())
+		fallsBack(<-inFlight)
+		reconnecting := must(listener.Accept())
+		fallsBack(read(ended))
+		rules.Finish()
+		check(reconnecting.Close())
+	}
 }

@@ -1,20 +1,19 @@
 //! Web services with a request scope, as canaries and in a container.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use cairn_harness::http::{self, Endpoint};
-use cairn_harness::{Cli, slot};
+use cairn_harness::{Cli, Process, slot};
 
 use super::go::go_command;
 use super::{Project, WORKSPACE, events, run, starter_rules};
 use crate::control::fixture::{Cluster, Role, assert_contains, eventually};
 
-const CHANNEL: &str = "my_game/prod";
+pub(super) const CHANNEL: &str = "my_game/prod";
 
 /// Starts a controller and two hosts with these settings. 1.0.0 is live, and 2.0.0 is published.
-async fn fleet(project: &Project, settings: &[&str]) -> Result<Cluster> {
+pub(super) async fn fleet(project: &Project, settings: &[&str]) -> Result<Cluster> {
     let mut cluster = Cluster::embedded().await?;
     cluster.add_agent(&[CHANNEL], &[]).await?;
     cluster.add(Role::SeedsOnly, &[CHANNEL], settings).await?;
@@ -31,22 +30,30 @@ async fn fleet(project: &Project, settings: &[&str]) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Starts a service on both hosts, and rolls out 2.0.0 to the first. Returns the channel's history at the end.
-async fn roll_out(
+/// Starts a [`fleet`] with a service on both hosts.
+async fn serving_fleet(
     project: &Project,
     service: impl Fn(&Cluster, usize) -> Result<Cli>,
-    bake: &str,
-    code: i32,
-) -> Result<String> {
+) -> Result<(Cluster, Vec<Process>)> {
     let (cluster, mut services) = (fleet(project, &[]).await?, Vec::new());
     for host in [1, 2] {
         let mut running = service(&cluster, host)?.spawn("")?;
         running.line(|line| line.starts_with("ready")).await?;
         services.push(running);
     }
-    let steps = format!(
-        "--steps label=node-1,100% --bake {bake} --progress-deadline 20s --on-stall rollback"
-    );
+    Ok((cluster, services))
+}
+
+/// Starts a service on both hosts, and rolls out 2.0.0 to the first. Returns the channel's history at the end.
+pub(super) async fn roll_out(
+    project: &Project,
+    service: impl Fn(&Cluster, usize) -> Result<Cli>,
+    flags: &str,
+    code: i32,
+) -> Result<String> {
+    let (cluster, _services) = serving_fleet(project, service).await?;
+    let steps =
+        format!("--steps label=node-1,100% {flags} --progress-deadline 20s --on-stall rollback");
     let cli = cluster.cli(0)?;
     cli.run(&format!("rollout 2.0.0 {steps} --reason test --watch")).await?.exits(code);
     cli.ok("history").await
@@ -62,7 +69,8 @@ fn build_go_service(project: &Project) -> Result<PathBuf> {
 }
 
 fn go_service(binary: &Path, mode: &str, cluster: &Cluster, host: usize) -> Result<Cli> {
-    Ok(Cli::new(binary).env("CAIRN_ADDR", format!("http://{}", cluster.api(host)?)).arg(mode))
+    let address = format!("http://{}", cluster.api(host)?);
+    Ok(Cli::new(binary).env("CAIRN_ADDR", address).env("CAIRN_PROGRAM", "shop").arg(mode))
 }
 
 #[test]
@@ -76,13 +84,13 @@ fn a_quiet_service_passes_although_it_reads_the_version_and_one_that_panics_is_q
         let quiet = roll_out(
             &project,
             |cluster, host| go_service(&binary, "quiet", cluster, host),
-            "13s",
+            "--bake 13s",
             0,
         );
         let panics = roll_out(
             &project,
             |cluster, host| go_service(&binary, "panic", cluster, host),
-            "8s",
+            "--bake 8s",
             4,
         );
         let (_, history) = tokio::try_join!(quiet, panics)?;
@@ -91,19 +99,67 @@ fn a_quiet_service_passes_although_it_reads_the_version_and_one_that_panics_is_q
 }
 
 #[test]
-#[ignore = "needs python3"]
-fn a_service_whose_forked_workers_hang_in_every_request_is_quarantined() -> Result<()> {
+#[ignore = "needs go and tar"]
+fn with_limits_on_requests_a_busy_service_passes_and_a_slow_or_quiet_one_does_not() -> Result<()> {
     let (_slot, project) = (slot::take(), Project::start(starter_rules)?);
-    run(Command::new("cp")
-        .args(["-R", &format!("{WORKSPACE}/sdk/python/src/cairn_game")])
-        .arg(project.path()))?;
-    std::fs::copy(built("libcairn_c.so")?, project.path().join("cairn_game/libcairn.so"))?;
-    project.write("service.py", include_str!("service.py"))?;
-    let service = |cluster: &Cluster, host| {
-        Ok(Cli::new("python3").arg(project.path().join("service.py")).arg(cluster.state(host)))
+    let binary = build_go_service(&project)?;
+    let with = async |mode, flags, code| {
+        roll_out(&project, |cluster, host| go_service(&binary, mode, cluster, host), flags, code)
+            .await
     };
     events::block_on(async {
-        assert_contains(&roll_out(&project, service, "8s", 4).await?, &["node-1", "gate.requests"])
+        let (_, slow, quiet) = tokio::try_join!(
+            with("busy", "--bake 2s --min-requests 50", 0),
+            with("slow", "--bake 8s --max-slowdown 3x", 4),
+            with("quiet", "--bake 2s --min-requests 50", 4),
+        )?;
+        assert_contains(&slow, &["node-1", "were slow", "gate.requests"])?;
+        assert_contains(&quiet, &["0 of 50 requests"])
+    })
+}
+
+#[test]
+#[ignore = "needs go and tar"]
+fn the_status_and_the_metrics_show_each_programs_durations() -> Result<()> {
+    let (_slot, project) = (slot::take(), Project::start(starter_rules)?);
+    let binary = build_go_service(&project)?;
+    events::block_on(async {
+        let (cluster, _services) =
+            serving_fleet(&project, |cluster, host| go_service(&binary, "slow", cluster, host))
+                .await?;
+        let metric = async |suffix: &str, version: &str| {
+            let labels = format!(r#"channel="{CHANNEL}",program="shop",version="{version}""#);
+            let name = format!("cairn_game_request_duration_seconds_{suffix}{{{labels}}}");
+            cluster.metric(1, &name).await
+        };
+        // A report counts for the version that is live when it arrives.
+        eventually(async || {
+            ensure!(metric("count", "1.0.0").await? >= 200.0);
+            Ok(())
+        })
+        .await?;
+        let cli = cluster.cli(0)?;
+        let steps = "--steps label=node-1,100% --bake 1s --min-evaluations 10";
+        cli.ok(&format!("rollout 2.0.0 {steps} --reason test")).await?;
+        let path = format!("/v1/channels/{CHANNEL}/rollout");
+        eventually(async || {
+            let status = cli.ok("rollout status").await?;
+            assert_contains(&status, &["only for --min-requests", "p95", "shop  canaries"])?;
+            let service = &cluster.agents[0].get(&path).await?["services"][0];
+            // The handler sleeps for 2 s, which is in the bucket from 1.45 s.
+            let is_slow = |side: &str| service[side]["median_us"].as_u64().map(|us| us > 1_400_000);
+            ensure!([is_slow("canaries"), is_slow("baseline")] == [Some(true), Some(false)]);
+            Ok(())
+        })
+        .await?;
+        // Some of the last requests on 1.0.0 may be in the first report on 2.0.0, so the mean rises with time.
+        eventually(async || {
+            let count = metric("count", "2.0.0").await?;
+            ensure!(count >= 10.0 && metric("sum", "2.0.0").await? > 1.4 * count);
+            Ok(())
+        })
+        .await?;
+        Ok(())
     })
 }
 
@@ -150,6 +206,6 @@ fn a_static_go_service_runs_in_an_empty_root_file_system() -> Result<()> {
 }
 
 /// Returns a library that was built with the tests.
-fn built(name: &str) -> Result<PathBuf> {
+pub(super) fn built(name: &str) -> Result<PathBuf> {
     Ok(std::env::current_exe()?.parent().context("a folder")?.join(name))
 }

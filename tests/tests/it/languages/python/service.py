@@ -1,4 +1,4 @@
-"""A web service for services.rs, with two forked workers. On version 2.0.0 its requests hang."""
+"""A web service with two forked workers. On version 2.0.0 its requests hang."""
 
 import os
 import sys

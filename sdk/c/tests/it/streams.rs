@@ -1,0 +1,110 @@
+//! A service whose open requests are all long-lived follows changes, but never within an evaluation.
+
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::ptr::{null, null_mut};
+
+use cairn_c::abi::cairn_answer;
+use cairn_c::abi::cairn_status::CAIRN_OK;
+use cairn_c::{
+    cairn_begin, cairn_decide, cairn_param, cairn_request, cairn_request_begin, cairn_request_end,
+    cairn_request_long_lived, cairn_serve_requests,
+};
+use cairn_harness::blocking::until;
+use cairn_sdk::live::{generation_path, word};
+use cairn_sdk::{Kills, kills};
+
+use crate::calls::Rules;
+
+const CHANNEL: &str = "cases/dev";
+
+impl Rules {
+    /// Returns the request, and whether the rules have changed.
+    fn request(&self, is_long_lived: bool) -> (*mut cairn_request, bool) {
+        let (mut request, mut changed) = (null_mut(), false);
+        // SAFETY: An open handle, and writable output pointers.
+        unsafe {
+            assert_eq!(cairn_request_begin(self.0, &raw mut changed, &raw mut request), CAIRN_OK);
+            if is_long_lived {
+                cairn_request_long_lived(request);
+            }
+        }
+        (request, changed)
+    }
+
+    /// Disables the rule `greeting`, as the agent does.
+    fn kill(&self) {
+        let path = kills::kills_path(self.1.path(), CHANNEL);
+        fs::write(&path, kills::encode(CHANNEL, &Kills::new(["greeting".to_owned()]))).unwrap();
+        fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
+        let file = File::options().write(true).open(generation_path(self.1.path(), CHANNEL));
+        file.unwrap().write_all_at(&word(1, 1).to_le_bytes(), 0).unwrap();
+    }
+
+    fn begin(&self) {
+        // SAFETY: An open handle, and a NUL-terminated string.
+        let status = unsafe { cairn_begin(self.0, c"login".as_ptr(), 1_795_208_399_999, 2, 14) };
+        assert_eq!(status, CAIRN_OK);
+    }
+
+    fn read(&self) {
+        // SAFETY: An open handle, and a NUL-terminated string.
+        assert_eq!(unsafe { cairn_param(self.0, c"home".as_ptr(), null_mut()) }, CAIRN_OK);
+    }
+
+    /// Returns whether the begun evaluation meets the kill switch.
+    fn is_killed(&self) -> bool {
+        let mut answer = std::mem::MaybeUninit::<cairn_answer>::uninit();
+        // SAFETY: An open handle, and a writable output pointer, which is set on success.
+        unsafe {
+            assert_eq!(cairn_decide(self.0, null(), 0, answer.as_mut_ptr()), CAIRN_OK);
+            answer.assume_init().off_count > 0
+        }
+    }
+
+    /// The background thread loads the change while an evaluation is begun, so a read that took it would end that.
+    fn await_kill(&self) {
+        self.begin();
+        until(|| {
+            self.read();
+            let is_killed = self.is_killed();
+            self.begin();
+            is_killed
+        });
+    }
+}
+
+#[test]
+fn a_stream_follows_a_kill_at_its_next_evaluation_and_the_next_request_reports_that() {
+    let rules = Rules::open();
+    let (stream, _) = rules.request(true);
+    rules.kill();
+    rules.await_kill();
+    let [(first, is_reported), (second, is_repeated)] = [(); 2].map(|()| rules.request(false));
+    assert!(is_reported && !is_repeated);
+    // SAFETY: The requests are open.
+    [stream, first, second].into_iter().for_each(|one| unsafe { cairn_request_end(one, true) });
+}
+
+#[test]
+fn nothing_changes_beside_an_ordinary_request_or_a_game_loop() {
+    for has_frames in [false, true] {
+        let rules = Rules::open();
+        // SAFETY: The handle is open.
+        assert_eq!(unsafe { cairn_serve_requests(rules.0, 0, has_frames) }, CAIRN_OK);
+        let open = [true, has_frames].map(|is_long_lived| rules.request(is_long_lived).0);
+        rules.kill();
+        rules.begin();
+        // Another service shows how long the change takes to load.
+        let other = Rules::open();
+        let (stream, _) = other.request(true);
+        other.kill();
+        other.await_kill();
+        rules.begin();
+        assert!(!rules.is_killed(), "{has_frames}");
+        // SAFETY: The requests are open.
+        open.into_iter()
+            .chain([stream])
+            .for_each(|request| unsafe { cairn_request_end(request, true) });
+    }
+}
