@@ -21,6 +21,8 @@ pub mod plan;
 pub mod sim;
 pub mod targeted;
 
+#[doc(hidden)]
+pub use cairn_bundle::amounts;
 pub use cairn_bundle::{
     bundle_error, content, context, envelope, image, inclusion, ir, key, layout, limits, loot,
     manifest, meta, page, pity, reads, rng, schedule, schema_hash, scope, targeting, trust, upload,

@@ -4,11 +4,13 @@ mod gaps;
 
 use std::collections::BTreeSet;
 
+use cairn_authoring::plan::limit::{self, ValueLimit};
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::{channel, compare};
 use cairn_control::command::preview::Thresholds;
 use cairn_gossip::rollout::Share;
+use cairn_ruleset::plan::review::Excess;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::preview::{Factor, Preview, percent};
@@ -20,8 +22,8 @@ use self::gaps::Gaps;
 const EXAMPLES: &str = "Examples:
   # show what 1.4.2 would decide differently from the live version
   cairn preview 1.4.2
-  # for CI: exit with 3 if it would refuse any input, or triple how often an item drops
-  cairn preview 1.4.2 --max-odds-change 3x --min-inputs 1000";
+  # for CI: exit with 3 if it would refuse any input, or triple an amount or how often an item drops
+  cairn preview 1.4.2 --max-odds-change 3x --max-value-change 3x --min-inputs 1000";
 /// Maximum number of table rows, and of nodes in warnings. The JSON output lists all.
 const SHOWN_MAX: usize = 15;
 
@@ -44,6 +46,8 @@ pub struct Args {
     /// least 10 drops in one version, and to upcoming dates and timers
     #[arg(long, value_name = "FACTOR")]
     max_odds_change: Option<Factor>,
+    #[command(flatten)]
+    values: ValueLimit,
     /// Fewest inputs that the result must be based on [default: 1]
     #[arg(long, value_name = "COUNT")]
     min_inputs: Option<u64>,
@@ -75,7 +79,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     let current = channel::read(&client, &name).await?;
     let version = channel::find_version(&client, &current, &args.version).await?;
-    let preview = compare::preview(&client, &name, &version, args.node.timeout).await?;
+    let preview = compare::preview(&client, &name, &version, args.node.timeout, true).await?;
     let Args { min_inputs, max_differing, max_refused, max_odds_change, .. } = *args;
     let totals = &preview.totals;
     let mut gaps =
@@ -83,9 +87,21 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             Some(live) => Gaps::find(&client, [live, &version], totals, max_odds_change).await,
             None => Gaps::default(),
         };
-    let mut findings = Thresholds { min_inputs, max_differing, max_refused, max_odds_change }
-        .findings(&preview, &(&gaps.items_added | &gaps.items_removed));
+    let needs_amounts = args.values.max_value_change.is_some();
+    let mut findings =
+        Thresholds { min_inputs, max_differing, max_refused, max_odds_change, needs_amounts }
+            .findings(&preview, &(&gaps.items_added | &gaps.items_removed));
     findings.append(&mut gaps.upcoming);
+    let amounts = preview.amounts.iter().flat_map(|amounts| &amounts.found.changes);
+    let large = amounts.filter(|one| args.values.is_exceeded_by(one.factor()));
+    let [over, _] = args.values.partition(large.map(Excess::of_amount).collect());
+    if let Some(max) = args.values.max_value_change {
+        findings.splice(..0, over.iter().map(|one| format!("{}, limit {max}", limit::line(one))));
+        gaps.not_examined.push(
+            "parameters, cells, and amounts that only one version emits; use `cairn plan`"
+                .to_owned(),
+        );
+    }
     let inputs = totals.sum(|one| one.inputs);
     match format {
         Format::Json => output::json(&Report {
@@ -109,6 +125,23 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             sanitize(&node.reason)
         ));
     }
+    match &preview.amounts {
+        Some(amounts) => {
+            for node in amounts.coverage.missing.iter().take(SHOWN_MAX) {
+                let (name, reason) = (sanitize(&node.name), sanitize(&node.reason));
+                output::note(&format!("warning: {name} is not included in the amounts: {reason}"));
+            }
+            if amounts.found.truncated {
+                output::note(
+                    "warning: some nodes left out the amounts that changed least, or the latest dates",
+                );
+            }
+        }
+        None => {
+            output::note("warning: amounts are not compared: the agent is busy, or older than 0.11")
+        }
+    }
+    limit::hint(&over).iter().for_each(|hint| output::note(&sanitize(hint)));
     if totals.truncated {
         output::note("warning: some nodes left out the rules and items that changed least");
     }
@@ -136,10 +169,13 @@ fn show(preview: &Preview, gaps: &Gaps, findings: &[String]) -> String {
         totals.triggers.iter().filter(|(_, one)| one.differing > 0).map(|(trigger, one)| {
             vec![trigger.clone(), percent(one.differing, one.inputs), one.inputs.to_string()]
         });
+    let amounts = preview.amounts.iter().flat_map(|amounts| &amounts.found.changes);
+    let amounts = amounts.map(|one| vec![one.to_string(), one.inputs.to_string()]);
     let findings = findings.iter().take(SHOWN_MAX).map(|one| format!("! {}", sanitize(one)));
     let mut parts = vec![
         preview.summary(gaps.not_examined.is_empty()),
         table(&["TRIGGER", "REFUSED", "CAUSE"], refusals.collect()),
+        table(&["MEAN AMOUNT, LIVE → CANDIDATE", "INPUTS"], amounts.collect()),
         table(&["TRIGGER", "DIFFERING", "INPUTS"], differing.collect()),
         table(&["TRIGGER", "CHANGE", "LIVE", "CANDIDATE", "INPUTS"], shifts.collect()),
         list("NEW ITEMS", &gaps.items_added),

@@ -24,6 +24,7 @@ mod sim;
 mod stdout;
 mod table_warnings;
 mod targeted_tools;
+mod value_limit;
 
 use cairn_harness::blocking::Cli;
 

@@ -14,6 +14,8 @@
 //! | [`loot`], [`pity`], [`rng`], [`schedule`] | rolls, draws and timers |
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod amounts;
 mod bounded;
 pub mod bundle_error;
 pub mod content;

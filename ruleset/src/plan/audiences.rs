@@ -2,7 +2,8 @@
 //!
 //! They are listed as conditions, under the names by which rules read them.
 
-use super::{Action, Change, Detail, Kind, join_by_name};
+use super::model::{Aspect, Delta};
+use super::{Action, Kind, join_by_name};
 use crate::targeting::{Members, SHARE_ALL, Targeting};
 use crate::value::decimal_text;
 
@@ -31,17 +32,16 @@ fn groups(targeting: &Targeting) -> Vec<Group<'_>> {
     audiences.chain(experiments).collect()
 }
 
-pub(super) fn changes(old: &Targeting, new: &Targeting) -> Vec<Change> {
+pub(super) fn changes(old: &Targeting, new: &Targeting) -> Vec<Delta> {
     let (old, new) = (groups(old), groups(new));
     let pairs = join_by_name(&old, &new, |group| &group.name);
     let removed = pairs.iter().filter(|pair| pair.2.is_none()).filter_map(|pair| pair.1);
     let changes = pairs.iter().filter(|pair| pair.1 != pair.2).map(|(name, prev, curr)| {
         let sides = [prev, curr].map(|side| side.map(Group::aspects).unwrap_or_default());
-        let details = ["players", "arms"].into_iter().enumerate().map(|(at, what)| Detail {
-            what: what.to_owned(),
-            old: sides[0][at].clone(),
-            new: sides[1][at].clone(),
-        });
+        let details = ["players", "arms"]
+            .into_iter()
+            .enumerate()
+            .map(|(at, what)| Aspect::new(what, sides[0][at].clone(), sides[1][at].clone()));
         let mut details: Vec<_> = details.filter(|one| one.old != one.new).collect();
         let (action, notes) = match (prev, curr) {
             (Some(prev), Some(curr)) => (Action::Changed, movement(prev, curr)),
@@ -55,8 +55,8 @@ pub(super) fn changes(old: &Targeting, new: &Targeting) -> Vec<Change> {
             }
             _ => (Action::Removed, Vec::new()),
         };
-        details.extend(notes.into_iter().map(|what| Detail { what, old: None, new: None }));
-        Change::new(Kind::Condition, name, action, details)
+        details.extend(notes.into_iter().map(Aspect::note));
+        Delta::new(Kind::Condition, name, action, details)
     });
     changes.collect()
 }

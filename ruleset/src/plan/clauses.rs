@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::canonical::Canonicalizer;
 use super::guided::{self, Goal, Search, Subject};
+use super::model::{Aspect, Delta, Sense};
 use super::space::{Side, Space, input_meta};
 use super::witness::{Decision, Witness};
 use super::work::{SearchBudget, constants};
-use super::{Action, Change, Detail, Kind};
+use super::{Action, Kind};
 use crate::contents::{Contents, Written};
 use crate::ir::{Expr, On, Type};
 use crate::lang::ConditionDef;
@@ -98,7 +99,7 @@ pub(super) fn conditions(
     old: (&Contents, &Written),
     new: (&Contents, &Written),
     work: &mut SearchBudget,
-) -> Vec<Change> {
+) -> Vec<Delta> {
     let mut found = Vec::new();
     let (before, after) = (&old.1.outline.conditions, &new.1.outline.conditions);
     let names: BTreeSet<&String> = before.keys().chain(after.keys()).collect();
@@ -106,12 +107,12 @@ pub(super) fn conditions(
     for name in names {
         match (before.get(name), after.get(name)) {
             (None, Some(curr)) => {
-                let details = vec![Detail::added("when", &curr.text)];
-                found.push(Change::new(Kind::Condition, name, Action::Added, details));
+                let details = vec![Aspect::added("when", &curr.text)];
+                found.push(Delta::new(Kind::Condition, name, Action::Added, details));
             }
             (Some(prev), None) => {
-                let details = vec![Detail::removed("when", &prev.text)];
-                found.push(Change::new(Kind::Condition, name, Action::Removed, details));
+                let details = vec![Aspect::removed("when", &prev.text)];
+                found.push(Delta::new(Kind::Condition, name, Action::Removed, details));
             }
             (Some(prev), Some(curr)) => {
                 let (same_text, complete) = (prev.text == curr.text, !prev.more && !curr.more);
@@ -129,7 +130,7 @@ pub(super) fn conditions(
     let all: BTreeSet<&String> = all.iter().chain(&work.lookups.columns).collect();
     for (name, (prev, curr, decision)) in changed {
         let details = vec![describe_change("when", (&prev.text, &curr.text), &all)];
-        let mut change = Change::new(Kind::Condition, name, Action::Changed, details);
+        let mut change = Delta::new(Kind::Condition, name, Action::Changed, details);
         change.decision = Some(decision);
         found.push(change);
     }
@@ -142,22 +143,23 @@ pub(super) fn describe_change(
     what: &str,
     (prev, curr): (&str, &str),
     changed: &BTreeSet<&String>,
-) -> Detail {
+) -> Aspect {
     if prev != curr {
-        return Detail::changed(what, prev, curr);
+        return Aspect::changed(what, prev, curr);
     }
     let is_changed = |word: &&str| {
         let name = word.strip_prefix("condition.").or(word.starts_with("data.").then_some(word));
         changed.iter().any(|known| Some(known.as_str()) == name)
     };
     let through: Vec<&str> = words(curr).filter(is_changed).collect();
+    let sense = if through.is_empty() { Sense::Edit } else { Sense::Through };
     let cause = if through.is_empty() {
         "same text, but the types or ranges of its inputs changed".to_owned()
     } else {
         format!("through {}", through.join(", "))
     };
     let what = if what == "when" { cause } else { format!("{what}, {cause}") };
-    Detail { what, old: None, new: None }
+    Aspect::note(what).meaning(sense)
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
@@ -171,7 +173,7 @@ pub(super) fn entries(
     new: (&Contents, &Written),
     changed: &BTreeSet<&String>,
     work: &mut SearchBudget,
-) -> Vec<Change> {
+) -> Vec<Delta> {
     type ByEntry<'a> = BTreeMap<(&'a str, &'a str), Uses<'a>>;
     fn entry_uses<'a>(contents: &'a Contents, source: &'a Written) -> ByEntry<'a> {
         let mut known = ByEntry::new();
@@ -207,7 +209,7 @@ pub(super) fn entries(
         };
         let details = vec![describe_change("when", (old_text, new_text), changed)];
         let name = format!("{table}.{entry}");
-        let mut change = Change::new(Kind::Entry, &name, Action::Changed, details);
+        let mut change = Delta::new(Kind::Entry, &name, Action::Changed, details);
         change.decision = Some(decision);
         found.push(change);
     }

@@ -7,7 +7,8 @@ use super::content::{ContentChange, Extent, Totals};
 use super::data_table::Tables;
 use super::file::{self, Diff, Unified};
 use super::lookups::Lookups;
-use super::{Action, AnyKind, Change, Machine, Plan, Version, params};
+use super::model::Delta;
+use super::{Action, AnyKind, Machine, Plan, Version, params};
 use crate::breaking;
 use crate::content::Content;
 use crate::contents::Contents;
@@ -19,10 +20,10 @@ use crate::image::{Image, ImageError};
 /// when a view asks for them, so even the largest change can be written out as a stream.
 pub struct Comparison<'a> {
     plan: Plan,
-    old: Image<&'a [u8]>,
-    new: Image<&'a [u8]>,
+    /// The model from which `plan` is rendered.
+    pub(super) deltas: Vec<Delta>,
+    pub(super) images: [Image<&'a [u8]>; 2],
     entries: Vec<Entry>,
-    local_notes: BTreeMap<(String, String), String>,
     pub(super) versions: [&'a Contents; 2],
     pub(super) at_ms: i64,
     pub(super) budget: Budget,
@@ -90,16 +91,17 @@ impl<'a> Comparison<'a> {
             entry.breaks = breaks.remove(&(entry.kind, entry.name.clone())).unwrap_or_default();
         }
 
-        let (params, local_notes) = {
-            let (old, new) =
-                (params::collect(old.0, Some(prev)), params::collect(new.0, Some(curr)));
-            (params::changes(&old, &new, at_ms), params::local_notes(&old, &new, at_ms))
-        };
+        let params = params::changes(
+            &params::collect(old.0, Some(prev)),
+            &params::collect(new.0, Some(curr)),
+            at_ms,
+        );
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
-        let plan = super::assemble(before, after, at_ms, params, findings, lookups, budget);
-        let (versions, (old, new)) = ([old.0, new.0], images);
-        Ok(Comparison { plan, old, new, entries, local_notes, versions, at_ms, budget })
+        let deltas = super::assemble(before, after, at_ms, params, findings, lookups, budget);
+        let plan = Plan { changes: deltas.iter().cloned().map(Delta::into_change).collect() };
+        let (versions, images) = ([old.0, new.0], images.into());
+        Ok(Comparison { plan, deltas, images, entries, versions, at_ms, budget })
     }
 
     /// The changes to everything but data tables and files, including text and list parameters.
@@ -108,21 +110,9 @@ impl<'a> Comparison<'a> {
         &self.plan
     }
 
-    /// Returns a change of [`Comparison::plan`] for display: where overrides overlap during a timer, the time is
-    /// in that timer's zone instead of UTC.
-    pub(super) fn localized(&self, change: &Change) -> Change {
-        let mut change = change.clone();
-        for detail in &mut change.details {
-            if let Some(local) = self.local_notes.get(&(change.name.clone(), detail.what.clone())) {
-                detail.what.clone_from(local);
-            }
-        }
-        change
-    }
-
     /// The changed data tables by name, and then the changed files by path.
     pub fn content(&self, extent: Extent) -> impl ExactSizeIterator<Item = ContentChange<'_>> {
-        let (prev, curr) = (self.old.content(), self.new.content());
+        let [prev, curr] = self.images.each_ref().map(Image::content);
         self.entries.iter().map(move |entry| {
             let name = entry.name.as_str();
             let (mut tables, mut unified) = (Tables::default(), Unified::default());

@@ -10,11 +10,12 @@ use wasmparser::{Operator, Parser, Payload};
 
 use super::guided::TRIES_MAX;
 use super::lookups::Lookups;
+use super::model::{Aspect, Delta, Sense};
 use super::odds::{QUICK_STEPS_MAX, STEPS_MAX};
 use super::space::{Role, Side, Space};
 use super::symbolic::{self, Expressions, Place};
 use super::witness::{Decision, Witness};
-use super::{Action, Change, Detail, Kind, Version, join_by_name, seed};
+use super::{Action, Kind, Version, join_by_name, seed};
 use crate::contents::{Code, Contents};
 use crate::ir::{OnFault, Type};
 use crate::layout::OutShape;
@@ -70,7 +71,7 @@ pub(super) fn changes<'v>(
     at_ms: i64,
     lookups: &Lookups,
     mut budget: Budget,
-) -> Vec<Change> {
+) -> Vec<Delta> {
     let (before, after) = (old.contents, new.contents);
     let (rules_old, rules_new) = (before.rules(), after.rules());
     let mut found = Vec::new();
@@ -82,18 +83,18 @@ pub(super) fn changes<'v>(
     for name in names {
         match (rules_old.get(name), rules_new.get(name)) {
             (None, Some(&at)) => {
-                found.push(Change::new(Kind::Rule, name, Action::Added, describe_rule(after, at)));
+                found.push(Delta::new(Kind::Rule, name, Action::Added, describe_rule(after, at)));
             }
             (Some(&at), None) => {
                 let details = describe_rule(before, at).into_iter();
-                let details = details.map(|d| Detail { what: d.what, old: d.new, new: None });
-                found.push(Change::new(Kind::Rule, name, Action::Removed, details.collect()));
+                let details = details.map(|one| Aspect { old: one.new, new: None, ..one });
+                found.push(Delta::new(Kind::Rule, name, Action::Removed, details.collect()));
             }
             (Some(&prev), Some(&curr)) => {
                 let (Some(a), Some(b)) = (rule(before, prev), rule(after, curr)) else { continue };
                 let details = compare_meta((before, prev, &a), (after, curr, &b));
                 if !details.is_empty() {
-                    found.push(Change::new(Kind::Rule, name, Action::Changed, details));
+                    found.push(Delta::new(Kind::Rule, name, Action::Changed, details));
                 }
                 let pending = Pending::new(name, name, [prev.1, curr.1].map(Place::Rule));
                 shared.entry((prev.0, curr.0)).or_default().push(pending);
@@ -193,12 +194,11 @@ impl Pending {
 
 /// Adds the results of a search. Rules with no other sign of a change are listed under their fragment.
 fn report(
-    found: &mut Vec<Change>,
+    found: &mut Vec<Delta>,
     fragment: &str,
     pending: Vec<Pending>,
     inputs: Result<u64, String>,
 ) {
-    let note = |what: String| Detail { what, old: None, new: None };
     let undecided = match inputs {
         Ok(inputs) => Decision::NoDifferenceFound { inputs },
         Err(reason) => Decision::NotCompared { reason },
@@ -207,15 +207,16 @@ fn report(
     for Pending { name, places, witness, .. } in pending {
         let (kind, details) = match places[0] {
             Place::Rule(_) => (Kind::Rule, Vec::new()),
-            Place::Entry { .. } => (Kind::Entry, vec![note("its condition changed".to_owned())]),
+            Place::Entry { .. } => (Kind::Entry, vec![Aspect::note("its condition changed")]),
         };
         let at = found.iter().position(|change| change.kind == kind && change.name == name);
         if kind == Kind::Rule && at.is_none() && witness.is_none() {
-            rewritten.push(note(format!("the code of rule {name} changed")));
+            let note = Aspect::note(format!("the code of rule {name} changed"));
+            rewritten.push(note.meaning(Sense::Rewritten { rule: name }));
             continue;
         }
         let at = at.unwrap_or_else(|| {
-            found.push(Change::new(kind, &name, Action::Changed, details));
+            found.push(Delta::new(kind, &name, Action::Changed, details));
             found.len() - 1
         });
         let change = &mut found[at];
@@ -227,21 +228,18 @@ fn report(
         }
     }
     if !rewritten.is_empty() {
-        let change = Change::new(Kind::Fragment, fragment, Action::Changed, rewritten);
-        found.push(Change { decision: Some(undecided), ..change });
+        let change = Delta::new(Kind::Fragment, fragment, Action::Changed, rewritten);
+        found.push(Delta { decision: Some(undecided), ..change });
     }
 }
 
-/// Returns the rule that a detail of a fragment's change names.
-pub(super) fn rewritten_rule(detail: &Detail) -> Option<&str> {
-    detail.what.strip_prefix("the code of rule ")?.strip_suffix(" changed")
-}
-
-fn describe_rule(contents: &Contents, at: (usize, usize)) -> Vec<Detail> {
+fn describe_rule(contents: &Contents, at: (usize, usize)) -> Vec<Aspect> {
     let Some(code) = contents.fragments.get(at.0) else { return Vec::new() };
-    let mut details = vec![Detail::added("on", contents.on_name(code.meta.on))];
+    let mut details =
+        vec![Aspect::added("on", contents.on_name(code.meta.on)).meaning(Sense::Trigger)];
     for (label, outcome) in code.meta.rules.get(at.1).map(outcomes).unwrap_or_default() {
-        details.push(Detail::added(label, outcome_signature(contents, outcome).join(", ")));
+        let (signature, table) = outcome_signature(contents, outcome);
+        details.push(Aspect::added(label, signature).meaning(Sense::Outcome { table }));
     }
     details
 }
@@ -277,48 +275,51 @@ pub(super) fn value_slots(
     all
 }
 
-fn outcome_signature(contents: &Contents, outcome: &OutcomeMeta) -> Vec<String> {
-    let mut parts = Vec::new();
-    if let Some(loot) = &outcome.loot {
+/// Words an outcome's table and the types of its values, and the table alone.
+fn outcome_signature(contents: &Contents, outcome: &OutcomeMeta) -> (String, Option<String>) {
+    let table = outcome.loot.as_ref().map(|loot| {
         let table = contents.tables.get(usize::from(loot.table));
-        parts.push(format!("table = {}", table.map_or("?", |table| &table.name)));
-    }
-    let ty = |ty| contents.type_text(ty);
-    parts.extend(outcome.payload.iter().map(|value| format!("{} = {}", value.name, ty(value.ty))));
-    parts
+        format!("table = {}", table.map_or("?", |table| &table.name))
+    });
+    let values = outcome
+        .payload
+        .iter()
+        .map(|value| format!("{} = {}", value.name, contents.type_text(value.ty)));
+    (Vec::from_iter(table.clone().into_iter().chain(values)).join(", "), table)
 }
 
 /// Returns the differences that are visible in the metadata alone.
 fn compare_meta(
     prev: (&Contents, (usize, usize), &RuleMeta),
     curr: (&Contents, (usize, usize), &RuleMeta),
-) -> Vec<Detail> {
+) -> Vec<Aspect> {
     let mut details = Vec::new();
     let on = |contents: &Contents, at: (usize, usize)| {
         contents.fragments.get(at.0).map(|code| contents.on_name(code.meta.on)).unwrap_or_default()
     };
     let (a, b) = (on(prev.0, prev.1), on(curr.0, curr.1));
     if a != b {
-        details.push(Detail::changed("on", a, b));
+        details.push(Aspect::changed("on", a, b).meaning(Sense::Trigger));
     }
     let fault = |rule: &RuleMeta| match rule.on_fault {
         OnFault::Skip => "skip",
         OnFault::Fail => "fail",
     };
     if fault(prev.2) != fault(curr.2) {
-        details.push(Detail::changed("on_fault", fault(prev.2), fault(curr.2)));
+        details.push(
+            Aspect::changed("on_fault", fault(prev.2), fault(curr.2)).meaning(Sense::Unsearched),
+        );
     }
-    let list = |contents, rule| -> Vec<(String, String)> {
+    let list = |contents, rule| -> Vec<_> {
         let outcomes = outcomes(rule).into_iter();
-        outcomes
-            .map(|(label, outcome)| (label, outcome_signature(contents, outcome).join(", ")))
-            .collect()
+        outcomes.map(|(label, outcome)| (label, outcome_signature(contents, outcome))).collect()
     };
     let (a, b) = (list(prev.0, prev.2), list(curr.0, curr.2));
     for (label, a, b) in join_by_name(&a, &b, |(label, _)| label) {
-        let (a, b) = (a.map(|(_, shape)| shape.clone()), b.map(|(_, shape)| shape.clone()));
+        let table = b.or(a).and_then(|(_, (_, table))| table.clone());
+        let [a, b] = [a, b].map(|side| side.map(|(_, (signature, _))| signature.clone()));
         if a != b {
-            details.push(Detail { what: label, old: a, new: b });
+            details.push(Aspect::new(label, a, b).meaning(Sense::Outcome { table }));
         }
     }
     details

@@ -8,6 +8,7 @@ use serde::{Serialize, Serializer};
 
 use super::data_table::Tables;
 use super::file::Unified;
+use super::review::Line;
 use super::{Action, AnyKind, Detail};
 
 /// The limits of [`Extent::Brief`]: details of a table, lines of a diff, and characters of a value or line.
@@ -171,7 +172,7 @@ pub struct ContentChange<'a> {
 /// See [`ContentChange::excerpt`]. Each array has the part to show, and the part to fold.
 #[doc(hidden)]
 pub struct Excerpt {
-    pub details: [Vec<Detail>; 2],
+    pub details: [Vec<Line>; 2],
     pub lines: [Vec<String>; 2],
     /// The number of details and lines that are in neither.
     pub omitted: usize,
@@ -182,23 +183,19 @@ impl<'a> ContentChange<'a> {
     /// A file has one detail if it becomes a template or stops being one, and one if its encoding changes.
     pub fn details(self) -> impl Iterator<Item = Detail> + use<'a> {
         let shown = self.detail_count.min(self.extent.limit(DETAILS_MAX));
-        self.complete(self.tables.details().take(shown))
+        let all = self.tables.details().take(shown).chain(self.file_details());
+        all.map(move |detail| self.extent.detail(&detail))
     }
 
-    /// Adds a file's details to a table's, and shortens them all.
-    fn complete<I: Iterator<Item = Detail>>(
-        self,
-        table: I,
-    ) -> impl Iterator<Item = Detail> + use<'a, I> {
+    fn file_details(self) -> impl Iterator<Item = Detail> + use<> {
         let marking = match self.is_template {
             [Some(old), Some(new)] if old != new => Some(Detail::changed("template", old, new)),
             [None, Some(true)] => Some(Detail::added("template", true)),
             _ => None,
         };
-        table
-            .chain(marking)
+        marking
+            .into_iter()
             .chain(self.encodings.map(|[old, new]| Detail::changed("encoding", old, new)))
-            .map(move |detail| self.extent.detail(&detail))
     }
 
     /// The part that a reader gets, with a table's largest relative changes first. The details and lines that
@@ -207,14 +204,24 @@ impl<'a> ContentChange<'a> {
     #[must_use]
     pub fn excerpt(self, folded_max: usize) -> Excerpt {
         let limit = self.detail_count.min(DETAILS_MAX + folded_max);
-        let ranked = if limit > 0 { self.tables.ranked(DETAILS_MAX, limit) } else { Vec::new() };
-        let mut details: Vec<_> = self.complete(ranked.into_iter()).collect();
+        let mut details =
+            if limit > 0 { self.tables.ranked(DETAILS_MAX, limit) } else { Vec::new() };
+        details.extend(self.file_details().map(Line::of));
         let mut lines: Vec<_> =
             self.unified.lines(self.extent).take(LINES_MAX + folded_max).collect();
         let omitted = self.detail_count - limit + self.unified.line_count() - lines.len();
         let more_details = details.split_off(details.len().min(DETAILS_MAX));
         let more_lines = lines.split_off(lines.len().min(LINES_MAX));
         Excerpt { details: [details, more_details], lines: [lines, more_lines], omitted }
+    }
+
+    /// Returns in full those of the first `count` lines that the extent shortens.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn whole_lines(self, count: usize) -> Vec<String> {
+        let both =
+            self.unified.lines(Extent::Full).zip(self.unified.lines(self.extent)).take(count);
+        both.filter(|(whole, shown)| whole != shown).map(|(whole, _)| whole).collect()
     }
 
     /// The lines of an added or changed text file's unified diff, produced on demand.

@@ -8,10 +8,10 @@ use std::iter::repeat_n;
 use super::content::Totals;
 use super::lookups::Lookups;
 use super::params::{cell_type, same_value};
-use super::review::rank::{factor, share};
-use super::{Detail, join_by_name, line_diff};
+use super::review::Line;
+use super::review::rank::share;
+use super::{Detail, join_by_name, line_diff, numbers};
 use crate::content::{Cell, Column, Key, Reference, Row, Table};
-use crate::ir::DECIMAL_ONE;
 use crate::rng::name_hash;
 
 /// Maximum number of changed keys per table that are passed to the witness search.
@@ -104,51 +104,73 @@ impl<'a> Tables<'a> {
 
     /// Up to `limit` of the [`Tables::details`], with the largest relative changes first. Every kind of
     /// difference has a share of the first `visible` ones.
-    pub(super) fn ranked(self, visible: usize, limit: usize) -> Vec<Detail> {
+    pub(super) fn ranked(self, visible: usize, limit: usize) -> Vec<Line> {
         let (name, (shared, added)) = (self.name(), self.columns());
         let row_name = |row: Row<'_>| format!("{name}[{}]", row.key());
         let cell_name = |row, column: &str| format!("{}.{column}", row_name(row));
+        let cell_line = |row, column, a, b| {
+            Line::of_values(Detail::changed(cell_name(row, column), a, b), a, b)
+        };
         let largest = |all: &mut Vec<(f64, _)>| {
             all.sort_by(|a, b| b.0.total_cmp(&a.0));
             all.truncate(limit);
         };
-        let (mut numbers, mut lists) = (Vec::new(), <[Vec<Detail>; 4]>::default());
-        let mut add = |at: usize, detail: &dyn Fn() -> Detail| {
+        let (mut sized, mut lists) = (Vec::new(), <[Vec<Line>; 4]>::default());
+        let mut add = |at: usize, detail: &dyn Fn() -> Line| {
             lists[at].extend((lists[at].len() < limit).then(detail));
         };
         for pair in self.rows() {
             match pair {
                 (Some(prev), Some(curr)) => {
                     for (column, a, b) in changed_cells(&shared, prev, curr) {
-                        match number(a).zip(number(b)) {
-                            Some((x, y)) => numbers.push((factor(x, y), (curr, column, a, b))),
-                            None => add(0, &|| Detail::changed(cell_name(curr, column), a, b)),
+                        let factor = numbers::largest(&numbers::steps(a, b));
+                        match factor.filter(|_| !self.is_reference(column)) {
+                            Some(factor) => sized.push((factor, (curr, column, a, b))),
+                            None => {
+                                add(0, &|| Line { factor: None, ..cell_line(curr, column, a, b) })
+                            }
                         }
                     }
                     for (column, cell) in filled_cells(&added, curr) {
-                        add(3, &|| Detail::added(cell_name(curr, column), cell));
+                        add(3, &|| Line::of(Detail::added(cell_name(curr, column), cell)));
                     }
-                    if numbers.len() > 2 * limit {
-                        largest(&mut numbers);
+                    if sized.len() > 2 * limit {
+                        largest(&mut sized);
                     }
                 }
                 (Some(row), None) => {
-                    add(1, &|| Detail::removed(row_name(row), row_text(self.old, row)))
+                    add(1, &|| Line::of(Detail::removed(row_name(row), row_text(self.old, row))))
                 }
                 (None, Some(row)) => {
-                    add(2, &|| Detail::added(row_name(row), row_text(self.new, row)))
+                    add(2, &|| Line::of(Detail::added(row_name(row), row_text(self.new, row))))
                 }
                 (None, None) => {}
             }
         }
-        largest(&mut numbers);
-        let numbers = numbers.into_iter();
-        let numbers =
-            numbers.map(|(_, (row, column, a, b))| Detail::changed(cell_name(row, column), a, b));
-        let lists = [self.schema_changes(), numbers.collect()].into_iter().chain(lists);
+        largest(&mut sized);
+        let sized = sized.into_iter().map(|(_, (row, column, a, b))| cell_line(row, column, a, b));
+        let schema = self.schema_changes().into_iter().map(Line::of);
+        let lists = [schema.collect(), sized.collect()].into_iter().chain(lists);
         let mut all = share(lists.collect(), visible);
         all.truncate(limit);
         all
+    }
+
+    /// The changed cells of the rows that both versions have, except in columns that refer to other rows.
+    pub(super) fn changed_values(
+        self,
+    ) -> impl Iterator<Item = (Row<'a>, &'a str, Cell<'a>, Cell<'a>)> {
+        let (mut shared, _) = self.columns();
+        shared.retain(|(column, ..)| !self.is_reference(column));
+        self.rows().filter_map(|(prev, curr)| prev.zip(curr)).flat_map(move |(prev, curr)| {
+            Vec::from_iter(
+                changed_cells(&shared, prev, curr).map(|(column, a, b)| (curr, column, a, b)),
+            )
+        })
+    }
+
+    fn is_reference(self, name: &str) -> bool {
+        columns(self.new).iter().any(|column| column.name == name && column.references.is_some())
     }
 
     fn name(self) -> &'a str {
@@ -272,14 +294,6 @@ fn changed_cells<'a>(
         let (a, b) = (prev.cell(*before)?, curr.cell(*after)?);
         (!same_value(a, b)).then_some((*column, a, b))
     })
-}
-
-fn number(cell: Cell<'_>) -> Option<f64> {
-    match cell {
-        Cell::Int(raw) | Cell::Duration(raw) => Some(raw as f64),
-        Cell::Decimal(raw) => Some(raw as f64 / DECIMAL_ONE as f64),
-        _ => None,
-    }
 }
 
 fn filled_cells<'a>(

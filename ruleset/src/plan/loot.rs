@@ -2,19 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Change, Detail, Kind, join_by_name, odds};
+use super::model::{Aspect, Delta, Sense};
+use super::{Action, Kind, join_by_name, odds};
+use crate::amounts::factor;
 use crate::contents::{Code, Contents};
 use crate::ir::{EntryDef, Loot, PityDef, TableDef};
 
 /// Stands for the condition of an entry in a version without sources.
 pub(super) const UNKNOWN_CONDITION: &str = "its condition holds";
 
-pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Change> {
+pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Delta> {
     let (mut found, triggers) = (BTreeMap::new(), Triggers::of(old, new));
     for (name, prev, curr) in join_by_name(&old.tables, &new.tables, |table| &table.name) {
         let (action, details) = match (prev, curr) {
-            (None, Some(curr)) => (Action::Added, lines(new, curr, Detail::added)),
-            (Some(prev), None) => (Action::Removed, lines(old, prev, Detail::removed)),
+            (None, Some(curr)) => (Action::Added, lines(new, curr, Aspect::added)),
+            (Some(prev), None) => (Action::Removed, lines(old, prev, Aspect::removed)),
             (Some(prev), Some(curr)) => {
                 let mut details = entries(old, prev, new, curr);
                 details.extend(triggers.change(prev, curr));
@@ -23,7 +25,7 @@ pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Ch
             (None, None) => continue,
         };
         if action != Action::Changed || !details.is_empty() {
-            let change = Change::new(Kind::LootTable, &name, action, details);
+            let change = Delta::new(Kind::LootTable, &name, action, details);
             found.insert(name, change);
         }
     }
@@ -33,7 +35,7 @@ pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Ch
             Some(change) => change.details.extend(details),
             None if details.is_empty() => {}
             None => {
-                let change = Change::new(Kind::LootTable, &name, Action::Changed, details);
+                let change = Delta::new(Kind::LootTable, &name, Action::Changed, details);
                 found.insert(name, change);
             }
         }
@@ -42,28 +44,31 @@ pub(super) fn changes(old: &Contents, new: &Contents, odds_steps: u64) -> Vec<Ch
 }
 
 /// Removes the odds from a table's change and returns them. The weights that caused them take their place.
-pub(super) fn split_effects(versions: [&Contents; 2], change: &mut Change) -> Vec<Detail> {
+pub(super) fn split_effects(versions: [&Contents; 2], change: &mut Delta) -> Vec<Aspect> {
     let tables = versions.map(|one| one.tables.iter().find(|table| table.name == change.name));
-    let is_plain = tables.iter().flatten().all(|table| odds::is_simple(table));
     let [old, new] = tables.map(|table| table.map_or(&[][..], |table| &table.entries));
-    let mut effects: Vec<_> = change.details.extract_if(.., |one| odds::is_detail(one)).collect();
-    let Some(table) = tables[1].or(tables[0]) else { return effects };
+    let is_effect = |one: &mut Aspect| {
+        matches!(one.sense, Sense::Through | Sense::Odds(_) | Sense::OddsUnknown)
+    };
+    let mut effects: Vec<_> = change.details.extract_if(.., is_effect).collect();
     let drawn = |entry: &&EntryDef| !entry.guaranteed;
     for (name, prev, curr) in join_by_name(old, new, |entry| &entry.name) {
-        let Some(entry) = curr.or(prev) else { continue };
-        let own = tables[usize::from(curr.is_some())].unwrap_or(table);
-        let what = label(own, entry, is_plain);
-        let at = change.details.iter().position(|one| one.what == what);
+        let at = change.details.iter().position(|one| {
+            matches!(&one.sense, Sense::Share { entry, .. } | Sense::Entry { name: entry, .. } if *entry == name)
+        });
         match (prev.filter(drawn), curr.filter(drawn), at) {
             (Some(prev), Some(curr), _) => {
                 effects.extend(at.map(|at| change.details.remove(at)));
                 if prev.weight != curr.weight {
                     let what = format!("{name}: weight");
-                    change.details.push(Detail::changed(what, prev.weight, curr.weight));
+                    let sense = Sense::Weight(factor(prev.weight.into(), curr.weight.into()));
+                    change
+                        .details
+                        .push(Aspect::changed(what, prev.weight, curr.weight).meaning(sense));
                 }
             }
             (prev, curr, Some(at)) => {
-                let Detail { old, new, .. } = &mut change.details[at];
+                let Aspect { old, new, .. } = &mut change.details[at];
                 for (text, entry) in [(old, prev), (new, curr)] {
                     if let (Some(text), Some(entry)) = (text, entry) {
                         text.insert_str(0, &format!("weight {}, ", entry.weight));
@@ -103,7 +108,7 @@ impl<'a> Triggers<'a> {
     }
 
     /// Describes a change of a table's triggers, unless a changed rule or a first or last condition explains it.
-    fn change(&self, prev: &TableDef, curr: &TableDef) -> Option<Detail> {
+    fn change(&self, prev: &TableDef, curr: &TableDef) -> Option<Aspect> {
         let has_conditions = |table: &TableDef| table.entries.iter().any(|entry| entry.conditional);
         (has_conditions(prev) && has_conditions(curr)).then_some(())?;
         let [old, new] =
@@ -116,7 +121,7 @@ impl<'a> Triggers<'a> {
                 true => "no trigger".to_owned(),
                 false => Vec::from_iter(all.into_keys()).join(", "),
             });
-            Detail::changed("its conditions apply on", old, new)
+            Aspect::changed("its conditions apply on", old, new)
         })
     }
 }
@@ -146,8 +151,8 @@ pub(super) fn format_millionths(parts: u128) -> String {
 fn lines(
     contents: &Contents,
     table: &TableDef,
-    detail: impl Fn(String, String) -> Detail,
-) -> Vec<Detail> {
+    detail: impl Fn(String, String) -> Aspect,
+) -> Vec<Aspect> {
     let total = total(table);
     let label = |entry: &EntryDef| label(table, entry, odds::is_simple(table));
     let mut details = Vec::new();
@@ -158,7 +163,10 @@ fn lines(
         details.push(detail("draws".to_owned(), draws(table)));
     }
     for entry in &table.entries {
-        details.push(detail(label(entry), describe(contents, table, entry, total)));
+        details.push(
+            detail(label(entry), describe(contents, table, entry, total))
+                .meaning(whole(contents, table, entry)),
+        );
     }
     details
 }
@@ -274,32 +282,57 @@ fn condition_text(contents: &Contents, table: &TableDef, entry: &EntryDef) -> St
     if !entry.conditional {
         return "always".to_owned();
     }
-    let key = (table.name.clone(), entry.name.clone());
-    let text = contents.source.as_ref().and_then(|source| source.outline.entries.get(&key));
-    text.cloned().unwrap_or_else(|| UNKNOWN_CONDITION.to_owned())
+    written(contents, table, entry).map_or(UNKNOWN_CONDITION, String::as_str).to_owned()
 }
 
-fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> Vec<Detail> {
+fn written<'a>(contents: &'a Contents, table: &TableDef, entry: &EntryDef) -> Option<&'a String> {
+    contents.source.as_ref()?.outline.entries.get(&(table.name.clone(), entry.name.clone()))
+}
+
+fn lacks_condition(contents: &Contents, table: &TableDef, entry: &EntryDef) -> bool {
+    entry.conditional && written(contents, table, entry).is_none()
+}
+
+/// The meaning of an entry that was added or removed.
+fn whole(contents: &Contents, table: &TableDef, entry: &EntryDef) -> Sense {
+    Sense::Entry {
+        name: entry.name.clone(),
+        lacks_condition: lacks_condition(contents, table, entry),
+    }
+}
+
+/// The probability that [`share`] formats.
+fn probability(entry: &EntryDef, total: u64) -> f64 {
+    match entry.chance().map(|chance| chance.fraction()) {
+        Some((numerator, denominator)) => f64::from(numerator) / f64::from(denominator),
+        None if entry.guaranteed => 1.0,
+        None => f64::from(entry.weight) / total.max(1) as f64,
+    }
+}
+
+fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> Vec<Aspect> {
     let mut details = Vec::new();
     let (before, after) = (total(prev), total(curr));
     if prev.id != curr.id {
         let id = |table: &TableDef| table.id.clone().unwrap_or("none".to_owned());
-        details.push(Detail::changed("id", id(prev), id(curr)));
+        details.push(Aspect::changed("id", id(prev), id(curr)));
     }
     if prev.rolls != curr.rolls {
-        details.push(Detail::changed("draws", draws(prev), draws(curr)));
+        details.push(Aspect::changed("draws", draws(prev), draws(curr)));
     }
     let plain = odds::is_simple(prev) && odds::is_simple(curr);
     // List entries in the new table's order, followed by removed entries.
     for entry in &curr.entries {
         let Some(known) = prev.entries.iter().find(|known| known.name == entry.name) else {
-            details
-                .push(Detail::added(label(curr, entry, plain), describe(new, curr, entry, after)));
+            details.push(
+                Aspect::added(label(curr, entry, plain), describe(new, curr, entry, after))
+                    .meaning(whole(new, curr, entry)),
+            );
             continue;
         };
-        let mut compare = |what: String, a: String, b: String| {
+        let mut compare = |what: String, sense: Sense, a: String, b: String| {
             if a != b {
-                details.push(Detail::changed(what, a, b));
+                details.push(Aspect::changed(what, a, b).meaning(sense));
             }
         };
         let same_share = known.guaranteed == entry.guaranteed
@@ -314,10 +347,17 @@ fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> 
                 if close { format!("{text} ({weight} of {total})") } else { text }
             };
             let (a, b) = (with(a, known.weight, before), with(b, entry.weight, after));
-            compare(label(curr, entry, plain || known.guaranteed), a, b);
+            let factor = factor(probability(known, before), probability(entry, after));
+            let sense = Sense::Share { entry: entry.name.clone(), factor };
+            compare(label(curr, entry, plain || known.guaranteed), sense, a, b);
         }
-        compare(format!("{} gives", entry.name), reward(old, known), reward(new, entry));
-        compare(format!("{} count", entry.name), count(known), count(entry));
+        compare(
+            format!("{} gives", entry.name),
+            Sense::Edit,
+            reward(old, known),
+            reward(new, entry),
+        );
+        compare(format!("{} count", entry.name), Sense::Edit, count(known), count(entry));
         if !same_pity((pity_of(prev, known), before), (pity_of(curr, entry), after)) {
             let (a, b) = (pity(prev, known), pity(curr, entry));
             // The step may be unchanged while the total weight differs.
@@ -334,24 +374,31 @@ fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> 
                 _ => text.clone(),
             };
             let (a, b) = (with(&a, prev, before), with(&b, curr, after));
-            compare(format!("{} pity", entry.name), a, b);
+            compare(format!("{} pity", entry.name), Sense::Edit, a, b);
         }
         if let (Some(a), Some(b)) = (pity_of(prev, known), pity_of(curr, entry)) {
             let (a, b) = (reset_entries(prev, Some(a)), reset_entries(curr, Some(b)));
-            compare(format!("{} pity also ended by", entry.name), a, b);
+            compare(format!("{} pity also ended by", entry.name), Sense::Edit, a, b);
         }
         // A modified condition needs both sources, and is reported separately with a witness.
         if known.conditional != entry.conditional {
             let (a, b) = (condition_text(old, prev, known), condition_text(new, curr, entry));
-            compare(format!("{} when", entry.name), a, b);
+            let lacks_condition =
+                lacks_condition(old, prev, known) || lacks_condition(new, curr, entry);
+            compare(
+                format!("{} when", entry.name),
+                Sense::Condition { entry: entry.name.clone(), lacks_condition },
+                a,
+                b,
+            );
         }
     }
     for entry in &prev.entries {
         if !curr.entries.iter().any(|known| known.name == entry.name) {
-            details.push(Detail::removed(
-                label(prev, entry, plain),
-                describe(old, prev, entry, before),
-            ));
+            details.push(
+                Aspect::removed(label(prev, entry, plain), describe(old, prev, entry, before))
+                    .meaning(whole(old, prev, entry)),
+            );
         }
     }
     let order = |list: &TableDef, other: &TableDef| -> Vec<String> {
@@ -370,12 +417,12 @@ fn entries(old: &Contents, prev: &TableDef, new: &Contents, curr: &TableDef) -> 
     let (a, b) = (pities(prev, curr), pities(curr, prev));
     if a != b {
         // If several pities are due, the first one declared wins.
-        details.push(Detail::changed("order of pities", a.join(", "), b.join(", ")));
+        details.push(Aspect::changed("order of pities", a.join(", "), b.join(", ")));
     }
     let (a, b) = (order(prev, curr), order(curr, prev));
     if a != b {
         // Reordering keeps the odds, but changes the item that a given seed draws.
-        details.push(Detail::changed("order of entries", a.join(", "), b.join(", ")));
+        details.push(Aspect::changed("order of entries", a.join(", "), b.join(", ")));
     }
     details
 }

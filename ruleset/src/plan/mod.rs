@@ -9,6 +9,7 @@
 //!
 //! Planning is deterministic, and reads neither the clock nor files.
 
+mod amounts;
 mod audiences;
 mod canonical;
 mod clauses;
@@ -24,6 +25,8 @@ mod hidden;
 mod line_diff;
 mod lookups;
 mod loot;
+mod model;
+mod numbers;
 mod odds;
 mod odds_change;
 mod params;
@@ -47,6 +50,7 @@ mod targets;
 #[cfg(test)]
 pub(crate) mod tests;
 mod timers;
+mod values;
 mod witness;
 mod work;
 
@@ -62,6 +66,7 @@ use compiled::Budget;
 pub use content::Excerpt;
 pub use content::{ContentChange, Extent, Totals};
 use lookups::Lookups;
+use model::{Aspect, Delta};
 pub use odds_change::{Odds, OddsChange, odds_changes};
 pub use rules::{Interpreted, Reference};
 use targets::Targets;
@@ -147,21 +152,6 @@ pub struct Change {
 }
 
 impl Change {
-    fn new(kind: Kind, name: &str, action: Action, details: Vec<Detail>) -> Change {
-        let breaks = Vec::new();
-        Change {
-            kind,
-            name: name.to_owned(),
-            action,
-            details,
-            breaks,
-            decision: None,
-            partial: false,
-        }
-    }
-}
-
-impl Change {
     /// Whether the item is an audience or an experiment. Its details without values say which players move.
     #[must_use]
     pub fn is_audience(&self) -> bool {
@@ -175,14 +165,6 @@ impl Change {
             .split_once('.')
             .filter(|_| self.is_audience())
             .unwrap_or((self.kind.word(), &self.name))
-    }
-
-    /// Whether any detail is outside the scope of the witness search.
-    fn has_unsearched_details(&self) -> bool {
-        self.details.iter().any(|detail| {
-            let ignored = matches!(detail.what.as_str(), "on_fault" | "order of outcomes");
-            ignored || detail.old.is_some() != detail.new.is_some()
-        })
     }
 }
 
@@ -249,7 +231,8 @@ pub fn plan<'v>(old: Version<'v>, new: Version<'v>, at_ms: i64) -> Plan {
         at_ms,
     );
     let findings = breaking::compare(old.contents, new.contents);
-    assemble(old, new, at_ms, params, findings, Lookups::default(), Budget::FULL)
+    let deltas = assemble(old, new, at_ms, params, findings, Lookups::default(), Budget::FULL);
+    Plan { changes: deltas.into_iter().map(Delta::into_change).collect() }
 }
 
 /// Completes a plan, given the parts that depend on content: the `changes` to parameters and the `findings`.
@@ -257,11 +240,11 @@ fn assemble<'v>(
     mut old: Version<'v>,
     mut new: Version<'v>,
     at_ms: i64,
-    mut changes: Vec<Change>,
+    mut changes: Vec<Delta>,
     findings: Vec<Finding>,
     mut lookups: Lookups,
     budget: Budget,
-) -> Plan {
+) -> Vec<Delta> {
     lookups.targets = Targets::new([old.contents, new.contents], at_ms).into();
     changes.extend(schema::changes(old.contents, new.contents));
     changes.extend(timers::changes(old.contents, new.contents, at_ms));
@@ -280,7 +263,7 @@ fn assemble<'v>(
             // Every finding needs a change to attach to. Outcomes span several rules, so they have none yet.
             None => {
                 let mut change =
-                    Change::new(finding.kind, &finding.name, Action::Changed, Vec::new());
+                    Delta::new(finding.kind, &finding.name, Action::Changed, Vec::new());
                 change.breaks.push(finding.what);
                 changes.push(change);
             }
@@ -291,11 +274,11 @@ fn assemble<'v>(
     let [before, after] = &lookups.targets.targeting;
     changes.extend(audiences::changes(before, after));
     changes.sort_by(|a, b| (a.kind, &a.name, a.action).cmp(&(b.kind, &b.name, b.action)));
-    Plan { changes }
+    changes
 }
 
 /// Reports changed deprecations, if both versions have sources.
-fn add_deprecations(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
+fn add_deprecations(old: &Contents, new: &Contents, changes: &mut Vec<Delta>) {
     let (Some(prev), Some(curr)) = (&old.source, &new.source) else { return };
     let (prev, curr) = (&prev.outline.deprecated, &curr.outline.deprecated);
     let names: std::collections::BTreeSet<_> = prev.keys().chain(curr.keys()).collect();
@@ -308,13 +291,12 @@ fn add_deprecations(old: &Contents, new: &Contents, changes: &mut Vec<Change>) {
         let Some(kind) = Kind::DECLARED.into_iter().find(|kind| kind.word() == *keyword) else {
             continue;
         };
-        let detail =
-            Detail { what: "deprecated".to_owned(), old: before.cloned(), new: after.cloned() };
+        let detail = Aspect::new("deprecated", before.cloned(), after.cloned());
         match changes.iter_mut().find(|change| (change.kind, &change.name) == (kind, name)) {
             // An added or removed item needs no deprecation detail.
             Some(change) if change.action == Action::Changed => change.details.push(detail),
             Some(_) => {}
-            None => changes.push(Change::new(kind, name, Action::Changed, vec![detail])),
+            None => changes.push(Delta::new(kind, name, Action::Changed, vec![detail])),
         }
     }
 }

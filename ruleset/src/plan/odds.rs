@@ -7,8 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::estimate::{Drops, Row};
+use super::join_by_name;
 use super::loot::format_millionths;
-use super::{Detail, join_by_name};
+use super::model::{Aspect, Sense};
+use crate::amounts::factor;
 use crate::contents::Contents;
 use crate::image::Image;
 use crate::ir::{Loot, TableDef};
@@ -21,8 +23,6 @@ pub(super) const STEPS_MAX: u64 = 10_000_000;
 pub(super) const QUICK_STEPS_MAX: u64 = 20_000;
 /// Budget for the long-run odds of the tables that exceed it: enough for both versions of any table in an odds sheet.
 const LONG_RUN_STEPS_MAX: u64 = 2 * odds::STEPS_MAX;
-
-pub(super) const NOT_COMPARED: &str = "odds per roll are not compared";
 
 /// Over which rolls odds are averaged, with the remaining steps.
 enum Basis<'a> {
@@ -84,7 +84,7 @@ impl<'a> Side<'a> {
                 Some(inner) => format!("{}.{name}", inner.name),
                 None => name.to_owned(),
             };
-            (label, text(odds))
+            (label, text(odds), odds.share)
         });
         Ok(lines.collect())
     }
@@ -146,7 +146,7 @@ pub(super) fn changes(
     new: &Contents,
     changed: &BTreeSet<String>,
     mut steps: u64,
-) -> BTreeMap<String, Vec<Detail>> {
+) -> BTreeMap<String, Vec<Aspect>> {
     let (before, after) = (Side::new(old), Side::new(new));
     let (mut found, is_quick) = (BTreeMap::new(), steps <= QUICK_STEPS_MAX);
     let mut reserve = LONG_RUN_STEPS_MAX;
@@ -177,39 +177,37 @@ pub(super) fn changes(
             let tables: Vec<String> =
                 through.iter().map(|table| format!("loot_table {table}")).collect();
             let what = format!("through {}", tables.join(", "));
-            details.insert(0, Detail { what, old: None, new: None });
+            details.insert(0, Aspect::note(what).meaning(Sense::Through));
         }
         found.insert(name, details);
     }
     found
 }
 
-/// Whether [`changes`] has written this detail. The names of entries have no spaces.
-pub(super) fn is_detail(detail: &Detail) -> bool {
-    detail.what.contains(" per roll") || detail.what.starts_with("through loot_table ")
-}
-
-type FormattedRows = Result<Vec<(String, String)>, String>;
+/// The label, the text and the probability of each row.
+type FormattedRows = Result<Vec<(String, String, f64)>, String>;
 
 /// Lists the changed rows in the new version's order, followed by removed rows.
-fn rows([prev, curr]: [Option<FormattedRows>; 2], basis: &str) -> Vec<Detail> {
+fn rows([prev, curr]: [Option<FormattedRows>; 2], basis: &str) -> Vec<Aspect> {
     let (prev, curr) = match (prev.transpose(), curr.transpose()) {
         (Ok(prev), Ok(curr)) => (prev, curr),
         (Err(reason), _) | (_, Err(reason)) => {
-            let what = format!("{NOT_COMPARED}: {reason}");
-            return vec![Detail { what, old: None, new: None }];
+            let what = format!("odds per roll are not compared: {reason}");
+            return vec![Aspect::note(what).meaning(Sense::OddsUnknown)];
         }
     };
     let (prev, curr) = (prev.unwrap_or_default(), curr.unwrap_or_default());
-    let find = |rows: &[(String, String)], label: &str| {
-        rows.iter().find(|row| row.0 == label).map(|row| row.1.clone())
+    let find = |rows: &[(String, String, f64)], label: &str| {
+        rows.iter().find(|row| row.0 == label).map(|row| (row.1.clone(), row.2))
     };
     let removed = prev.iter().filter(|row| find(&curr, &row.0).is_none());
     let labels = curr.iter().chain(removed).map(|row| &row.0);
-    let details = labels.map(|label| Detail {
-        what: format!("{label} {basis}"),
-        old: find(&prev, label),
-        new: find(&curr, label),
+    let details = labels.map(|label| {
+        let ((old, before), (new, after)) =
+            (find(&prev, label).unzip(), find(&curr, label).unzip());
+        let factor =
+            before.zip(after).map_or(f64::INFINITY, |(before, after)| factor(before, after));
+        Aspect::new(format!("{label} {basis}"), old, new).meaning(Sense::Odds(factor))
     });
     details.filter(|detail| detail.old != detail.new).collect()
 }

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::hidden::Reach;
-use super::{Action, Change, Detail, Kind, join_by_name};
+use super::model::{Aspect, Delta, Sense};
+use super::{Action, Kind, join_by_name};
 use crate::calendar::TimeZone;
 use crate::content::{self, Cell, CellType, Content};
 use crate::contents::{Contents, short_instant};
@@ -23,12 +24,12 @@ pub(super) struct Param<'a> {
     unit: Option<&'a str>,
     doc: &'a str,
     default: Setting<'a>,
-    overrides: BTreeMap<&'a Scope, Setting<'a>>,
+    pub(super) overrides: BTreeMap<&'a Scope, Setting<'a>>,
     /// In order of precedence.
-    targeted: Vec<Targeted>,
+    pub(super) targeted: Vec<Targeted>,
 }
 
-struct Targeted {
+pub(super) struct Targeted {
     description: String,
     reach: Reach,
 }
@@ -60,9 +61,22 @@ impl Targeted {
     }
 }
 
-enum Setting<'a> {
+pub(super) enum Setting<'a> {
     Scalar(Value),
     Cell(Cell<'a>),
+}
+
+impl<'a> Setting<'a> {
+    /// Returns its numbers. It is empty for a scalar that is none.
+    pub(super) fn cell(&self) -> Cell<'a> {
+        match *self {
+            Setting::Cell(cell) => cell,
+            Setting::Scalar(Value::Int(raw)) => Cell::Int(raw),
+            Setting::Scalar(Value::Decimal(raw)) => Cell::Decimal(raw),
+            Setting::Scalar(Value::Duration(raw)) => Cell::Duration(raw),
+            Setting::Scalar(_) => Cell::Empty,
+        }
+    }
 }
 
 impl PartialEq for Setting<'_> {
@@ -152,18 +166,18 @@ pub(super) fn collect<'a>(contents: &'a Contents, content: Option<Content<'a>>) 
     params
 }
 
-pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>], at_ms: i64) -> Vec<Change> {
+pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>], at_ms: i64) -> Vec<Delta> {
     let mut found = Vec::new();
     for (name, prev, curr) in join_by_name(old, new, |param| param.name) {
         let mut details = values(prev, curr, at_ms);
         let action = match (prev, curr) {
             (None, Some(curr)) => {
-                details.insert(1, Detail::added("type", &curr.ty));
+                details.insert(1, Aspect::added("type", &curr.ty));
                 Action::Added
             }
             (Some(prev), Some(curr)) => {
                 let mut compare = |what: &str, old: &str, new: &str| {
-                    details.extend((old != new).then(|| Detail::changed(what, old, new)));
+                    details.extend((old != new).then(|| Aspect::changed(what, old, new)));
                 };
                 compare("type", &prev.ty, &curr.ty);
                 compare("unit", prev.unit.unwrap_or("none"), curr.unit.unwrap_or("none"));
@@ -173,14 +187,14 @@ pub(super) fn changes<'a>(old: &[Param<'a>], new: &[Param<'a>], at_ms: i64) -> V
             _ => Action::Removed,
         };
         if !details.is_empty() {
-            found.push(Change::new(Kind::Parameter, &name, action, details));
+            found.push(Delta::new(Kind::Parameter, &name, action, details));
         }
     }
     found
 }
 
 /// The changes to the default, and then to the overrides.
-fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) -> Vec<Detail> {
+fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) -> Vec<Aspect> {
     let scopes = prev.into_iter().chain(curr).flat_map(|param| param.overrides.keys().copied());
     let scopes: BTreeSet<Option<&Scope>> = scopes.map(Some).chain([None]).collect();
     let mut details = Vec::new();
@@ -193,10 +207,11 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) ->
         };
         match (old, new) {
             (Some(a), Some(b)) if a != b => {
-                details.push(Detail::changed(what, a, with_unit(b, curr)))
+                let sense = Sense::Setting(scope.cloned());
+                details.push(Aspect::changed(what, a, with_unit(b, curr)).meaning(sense))
             }
-            (Some(a), None) => details.push(Detail::removed(what, with_unit(a, prev))),
-            (None, Some(b)) => details.push(Detail::added(what, with_unit(b, curr))),
+            (Some(a), None) => details.push(Aspect::removed(what, with_unit(a, prev))),
+            (None, Some(b)) => details.push(Aspect::added(what, with_unit(b, curr))),
             _ => {}
         }
     }
@@ -213,27 +228,16 @@ fn values<'a>(prev: Option<&Param<'a>>, curr: Option<&Param<'a>>, at_ms: i64) ->
         let timing = new.and_then(|one| one.timing(at_ms)).map(|text| format!("{name} {text}"));
         let active = new.and_then(|one| one.reach.active_until(at_ms));
         let active = active.map(|until| format!("active now, {until}: {name}"));
-        details.extend(active.map(|what| Detail { what, old: None, new: None }));
+        details.extend(active.map(|what| Aspect::note(what).meaning(Sense::Urgent)));
         let [old, new] = [old, new].map(|side| side.map(|one| one.description.clone()));
-        details.push(Detail { what: format!("{name} (default {default})"), old, new });
-        details.extend(timing.map(|what| Detail { what, old: None, new: None }));
+        details.push(Aspect::new(format!("{name} (default {default})"), old, new));
+        details.extend(timing.map(Aspect::note));
     }
-    details.extend(hidden(old, new, at_ms).map(|[what, _]| Detail { what, old: None, new: None }));
+    details.extend(
+        hidden(old, new, at_ms)
+            .map(|[what, local]| Aspect::note(what).meaning(Sense::Overlap { local })),
+    );
     details
-}
-
-/// Maps a parameter's name and a note about it to that note in its timer's time zone.
-pub(super) fn local_notes<'a>(
-    old: &[Param<'a>],
-    new: &[Param<'a>],
-    at_ms: i64,
-) -> BTreeMap<(String, String), String> {
-    let mut notes = BTreeMap::new();
-    for (name, prev, curr) in join_by_name(old, new, |param| param.name) {
-        let [old, new] = [prev, curr].map(|param| param.map_or(&[][..], |param| &param.targeted));
-        notes.extend(hidden(old, new, at_ms).map(|[utc, local]| ((name.clone(), utc), local)));
-    }
-    notes
 }
 
 /// Describes the pairs in `new` in which one override hides another, unless `old` had them in that order.
@@ -277,8 +281,14 @@ impl<'a> Param<'a> {
         scopes.filter_map(|scope| scope.zone.as_deref()).collect()
     }
 
+    /// Whether both have the same default and overrides.
+    pub(super) fn has_values_of(&self, other: &Param<'a>) -> bool {
+        (&self.default, &self.overrides, &self.targeted)
+            == (&other.default, &other.overrides, &other.targeted)
+    }
+
     /// Returns the override for exactly this scope, or the default if `scope` is `None`.
-    fn setting(&self, scope: Option<&'a Scope>) -> Option<&Setting<'a>> {
+    pub(super) fn setting(&self, scope: Option<&Scope>) -> Option<&Setting<'a>> {
         scope.map_or(Some(&self.default), |scope| self.overrides.get(scope))
     }
 }

@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Change, Detail, Kind};
+use super::model::{Aspect, Delta};
+use super::{Action, Kind};
 use crate::contents::{Contents, Written};
 use crate::draw_keys::draw_keys;
 use crate::ir::Program;
@@ -22,7 +23,7 @@ struct Candidates {
 
 /// Annotates both changes of each rename with the old and new name. Ambiguous matches are skipped. Requires
 /// both sources, because a bundle has no condition text. Takes O(n log n) in the size of the changes.
-pub(super) fn annotate(old: &Contents, new: &Contents, changes: &mut [Change]) {
+pub(super) fn annotate(old: &Contents, new: &Contents, changes: &mut [Delta]) {
     let (Some(old), Some(new)) = (&old.source, &new.source) else { return };
     let mut groups: BTreeMap<(Kind, String), Candidates> = BTreeMap::new();
     for (at, change) in changes.iter().enumerate() {
@@ -54,13 +55,13 @@ pub(super) fn annotate(old: &Contents, new: &Contents, changes: &mut [Change]) {
         let draws = drawn.contains(&rng::name_hash(&from));
         let what = if draws { RENAMED_DRAWS } else { RENAMED };
         for at in [removed, added] {
-            changes[at].details.insert(0, Detail::changed(what, &from, &to));
+            changes[at].details.insert(0, Aspect::changed(what, &from, &to));
         }
     }
 }
 
 /// Serializes everything about an item except its name, or returns `None` if that is unavailable.
-fn fingerprint(side: &Written, change: &Change) -> Option<String> {
+fn fingerprint(side: &Written, change: &Delta) -> Option<String> {
     let (program, name) = (&side.program, change.name.as_str());
     match change.kind {
         Kind::Parameter => {
@@ -85,7 +86,7 @@ fn fingerprint(side: &Written, change: &Change) -> Option<String> {
 
 /// Serializes the details of an added or removed item. With sources they are complete, and refer to other
 /// items by name.
-fn details_text(change: &Change) -> String {
+fn details_text(change: &Delta) -> String {
     let details = change.details.iter();
     let aspects: Vec<_> =
         details.map(|one| (&one.what, one.old.as_ref().or(one.new.as_ref()))).collect();

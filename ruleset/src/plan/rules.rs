@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::canonical::{Canonicalizer, draws};
 use super::guided::{self, Goal, Search, Subject};
 use super::lookups::Lookups;
+use super::model::{Aspect, Delta, Sense};
 use super::space::{Side, Space, input_meta};
 use super::witness::{Decision, Witness};
 use super::work::{SearchBudget, constants};
-use super::{Action, Change, Detail, Kind, Machine, Version, clauses, compiled, join_by_name};
+use super::{Action, Kind, Machine, Version, clauses, compiled, join_by_name};
 use crate::contents::{self, Contents};
 use crate::context::ContextView;
 use crate::interp;
@@ -63,7 +64,7 @@ pub(super) fn changes<'v>(
     at_ms: i64,
     lookups: &Lookups,
     budget: compiled::Budget,
-) -> Vec<Change> {
+) -> Vec<Delta> {
     let (before, after) = (old.contents, new.contents);
     let (Some(prev), Some(curr)) = (&before.source, &after.source) else {
         return compiled::changes(old, new, at_ms, lookups, budget);
@@ -111,16 +112,16 @@ fn rules(
     curr: &contents::Written,
     conditions: &BTreeSet<&String>,
     work: &mut SearchBudget,
-) -> Vec<Change> {
+) -> Vec<Delta> {
     let (before, after) = (views(old.contents, prev), views(new.contents, curr));
     let mut found = Vec::new();
     for (name, prev, curr) in join_by_name(&before, &after, |view| &view.rule.name) {
         let change = match (prev, curr) {
             (None, Some(curr)) => {
-                Change::new(Kind::Rule, &name, Action::Added, describe(curr, Detail::added))
+                Delta::new(Kind::Rule, &name, Action::Added, describe(curr, Aspect::added))
             }
             (Some(prev), None) => {
-                Change::new(Kind::Rule, &name, Action::Removed, describe(prev, Detail::removed))
+                Delta::new(Kind::Rule, &name, Action::Removed, describe(prev, Aspect::removed))
             }
             (Some(prev), Some(curr)) => {
                 let Some(change) = diff_rule(prev, curr, conditions, (old, new), work) else {
@@ -135,7 +136,7 @@ fn rules(
     found
 }
 
-fn describe(view: &RuleView<'_>, detail: impl Fn(String, String) -> Detail) -> Vec<Detail> {
+fn describe(view: &RuleView<'_>, detail: impl Fn(String, String) -> Aspect) -> Vec<Aspect> {
     let mut details = vec![
         detail("on".to_owned(), view.contents.on_name(view.on)),
         detail("when".to_owned(), view.text.to_owned()),
@@ -176,14 +177,14 @@ impl Term {
         what: &str,
         relinked: bool,
         changed: &BTreeSet<&String>,
-    ) -> Option<Detail> {
+    ) -> Option<Aspect> {
         if self.ty != curr.ty {
             let typed = |term: &Term| format!("{} ({})", term.display, term.ty);
-            return Some(Detail::changed(what, typed(self), typed(curr)));
+            return Some(Aspect::changed(what, typed(self), typed(curr)));
         }
         if self.canonical == curr.canonical && relinked && self.display == curr.display {
             let what = format!("{what}, its draws are shared with other values than before");
-            return Some(Detail { what, old: None, new: None });
+            return Some(Aspect::note(what));
         }
         let same = self.canonical == curr.canonical && !relinked;
         (!same).then(|| clauses::describe_change(what, (&self.display, &curr.display), changed))
@@ -276,7 +277,7 @@ fn terms<'a>(view: &RuleView<'a>) -> RuleTerms<'a> {
 
 /// Reports the triggers and timers whose common rules were reordered. Order matters because a due pity goes
 /// to the first rule that rolls the table. Files are ordered by name.
-pub(super) fn order_changes(old: &Contents, new: &Contents) -> Vec<Change> {
+pub(super) fn order_changes(old: &Contents, new: &Contents) -> Vec<Delta> {
     let (Some(prev), Some(curr)) = (&old.source, &new.source) else { return Vec::new() };
     fn rules<'a>(
         contents: &Contents,
@@ -304,8 +305,8 @@ pub(super) fn order_changes(old: &Contents, new: &Contents) -> Vec<Change> {
                 Some(timer) => (Kind::Timer, timer),
                 None => (Kind::Trigger, on.as_str()),
             };
-            let details = vec![Detail::changed("order of rules", prev, curr)];
-            found.push(Change::new(kind, name, Action::Changed, details));
+            let details = vec![Aspect::changed("order of rules", prev, curr)];
+            found.push(Delta::new(kind, name, Action::Changed, details));
         }
     }
     found
@@ -323,12 +324,12 @@ fn diff_rule(
     conditions: &BTreeSet<&String>,
     versions: (&mut Version<'_>, &mut Version<'_>),
     work: &mut SearchBudget,
-) -> Option<Change> {
+) -> Option<Delta> {
     let mut details = Vec::new();
     let on = (prev.contents.on_name(prev.on), curr.contents.on_name(curr.on));
     let moved = on.0 != on.1;
     if moved {
-        details.push(Detail::changed("on", &on.0, &on.1));
+        details.push(Aspect::changed("on", &on.0, &on.1));
     }
     let (before, after) = (terms(prev), terms(curr));
     let relinked = before.is_relinked("when", &after);
@@ -341,12 +342,15 @@ fn diff_rule(
         OnFault::Fail => "fail",
     };
     if fault(prev.rule) != fault(curr.rule) {
-        details.push(Detail::changed("on_fault", fault(prev.rule), fault(curr.rule)));
+        details.push(
+            Aspect::changed("on_fault", fault(prev.rule), fault(curr.rule))
+                .meaning(Sense::Unsearched),
+        );
     }
     let mut pairs = Vec::new();
     for (label, (outcome, b)) in &after.outcomes {
         let Some((known, a)) = before.outcomes.get(label) else {
-            details.push(Detail::added(label.clone(), format_values(b)));
+            details.push(Aspect::added(label.clone(), format_values(b)));
             continue;
         };
         let mut changed = BTreeSet::new();
@@ -365,8 +369,8 @@ fn diff_rule(
                     }
                 }
                 (None, None) => {}
-                (Some(a), None) => details.push(Detail::removed(what, &a.display)),
-                (None, Some(b)) => details.push(Detail::added(what, &b.display)),
+                (Some(a), None) => details.push(Aspect::removed(what, &a.display)),
+                (None, Some(b)) => details.push(Aspect::added(what, &b.display)),
             }
         }
         pairs.extend(
@@ -375,7 +379,7 @@ fn diff_rule(
     }
     for (label, (_, values)) in &before.outcomes {
         if !after.outcomes.contains_key(label) {
-            details.push(Detail::removed(label.clone(), format_values(values)));
+            details.push(Aspect::removed(label.clone(), format_values(values)));
         }
     }
     let order = |rule: &RuleDef, others: &RuleTerms<'_>| {
@@ -384,12 +388,12 @@ fn diff_rule(
     };
     let (a, b) = (order(prev.rule, &after), order(curr.rule, &before));
     if a != b {
-        details.push(Detail::changed("order of outcomes", a, b));
+        details.push(Aspect::changed("order of outcomes", a, b).meaning(Sense::Unsearched));
     }
     if details.is_empty() {
         return None;
     }
-    let mut change = Change::new(Kind::Rule, &curr.rule.name, Action::Changed, details);
+    let mut change = Delta::new(Kind::Rule, &curr.rule.name, Action::Changed, details);
     change.partial = !complete || change.has_unsearched_details();
     change.decision = if moved {
         Some(Decision::NotCompared { reason: "its trigger changed".to_owned() })

@@ -64,7 +64,7 @@ impl Scenario<'_> {
 }
 
 /// Half of the values are uniform. The others lie near the rules' constants, which a wide range would miss.
-fn sample_value(input: &Input, bits: u64) -> i64 {
+pub(super) fn sample_value(input: &Input, bits: u64) -> i64 {
     let width = input.max.abs_diff(input.min).saturating_add(1);
     let uniform = input.min.saturating_add_unsigned((bits >> 1) % width);
     let near = input.candidates.get(rng::scale(bits, input.candidates.len() as u64) as usize);

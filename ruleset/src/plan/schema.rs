@@ -1,11 +1,12 @@
 //! Compares enums, triggers, counters and the `ruleset` block.
 
-use super::{Action, Change, Detail, Kind, join_by_name};
+use super::model::{Aspect, Delta};
+use super::{Action, Kind, join_by_name};
 use crate::contents::Contents;
 use crate::ir::{CounterDef, FieldDef};
 use crate::value::duration_text;
 
-pub(super) fn changes(old: &Contents, new: &Contents) -> Vec<Change> {
+pub(super) fn changes(old: &Contents, new: &Contents) -> Vec<Delta> {
     let mut found = ruleset(old, new);
     found.extend(enums(old, new));
     found.extend(triggers(old, new));
@@ -13,11 +14,11 @@ pub(super) fn changes(old: &Contents, new: &Contents) -> Vec<Change> {
     found
 }
 
-fn ruleset(old: &Contents, new: &Contents) -> Vec<Change> {
+fn ruleset(old: &Contents, new: &Contents) -> Vec<Delta> {
     let mut details = Vec::new();
     let mut compare = |what: &str, old: String, new: String| {
         if old != new {
-            details.push(Detail::changed(what, old, new));
+            details.push(Aspect::changed(what, old, new));
         }
     };
     compare("name", old.schema.ruleset.clone(), new.schema.ruleset.clone());
@@ -26,43 +27,43 @@ fn ruleset(old: &Contents, new: &Contents) -> Vec<Change> {
     if details.is_empty() {
         return Vec::new();
     }
-    vec![Change::new(Kind::Ruleset, &new.schema.ruleset, Action::Changed, details)]
+    vec![Delta::new(Kind::Ruleset, &new.schema.ruleset, Action::Changed, details)]
 }
 
-fn enums(old: &Contents, new: &Contents) -> Vec<Change> {
+fn enums(old: &Contents, new: &Contents) -> Vec<Delta> {
     let mut found = Vec::new();
     for (name, prev, curr) in join_by_name(&old.schema.enums, &new.schema.enums, |def| &def.name) {
         let list = |values: &[String]| values.join(", ");
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => {
-                (Action::Added, vec![Detail::added("values", list(&curr.values))])
+                (Action::Added, vec![Aspect::added("values", list(&curr.values))])
             }
             (Some(prev), None) => {
-                (Action::Removed, vec![Detail::removed("values", list(&prev.values))])
+                (Action::Removed, vec![Aspect::removed("values", list(&prev.values))])
             }
             (Some(prev), Some(curr)) if prev.values != curr.values => {
                 let mut details = Vec::new();
                 let removed = prev.values.iter().filter(|value| !curr.values.contains(value));
-                details.extend(removed.map(|value| Detail::removed("value", value)));
+                details.extend(removed.map(|value| Aspect::removed("value", value)));
                 let added = curr.values.iter().filter(|value| !prev.values.contains(value));
-                details.extend(added.map(|value| Detail::added("value", value)));
+                details.extend(added.map(|value| Aspect::added("value", value)));
                 let kept = |a: &[String], b: &[String]| -> Vec<String> {
                     a.iter().filter(|value| b.contains(value)).cloned().collect()
                 };
                 let (a, b) = (kept(&prev.values, &curr.values), kept(&curr.values, &prev.values));
                 if a != b {
-                    details.push(Detail::changed("order", a.join(", "), b.join(", ")));
+                    details.push(Aspect::changed("order", a.join(", "), b.join(", ")));
                 }
                 (Action::Changed, details)
             }
             _ => continue,
         };
-        found.push(Change::new(Kind::Enum, &name, action, details));
+        found.push(Delta::new(Kind::Enum, &name, action, details));
     }
     found
 }
 
-fn triggers(old: &Contents, new: &Contents) -> Vec<Change> {
+fn triggers(old: &Contents, new: &Contents) -> Vec<Delta> {
     let mut found = Vec::new();
     for (name, prev, curr) in
         join_by_name(&old.schema.triggers, &new.schema.triggers, |def| &def.name)
@@ -74,10 +75,10 @@ fn triggers(old: &Contents, new: &Contents) -> Vec<Change> {
         };
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => {
-                (Action::Added, vec![Detail::added("fields", list(new, &curr.fields))])
+                (Action::Added, vec![Aspect::added("fields", list(new, &curr.fields))])
             }
             (Some(prev), None) => {
-                (Action::Removed, vec![Detail::removed("fields", list(old, &prev.fields))])
+                (Action::Removed, vec![Aspect::removed("fields", list(old, &prev.fields))])
             }
             (Some(prev), Some(curr)) => {
                 (Action::Changed, fields(old, &prev.fields, new, &curr.fields))
@@ -85,20 +86,20 @@ fn triggers(old: &Contents, new: &Contents) -> Vec<Change> {
             (None, None) => continue,
         };
         if action != Action::Changed || !details.is_empty() {
-            found.push(Change::new(Kind::Trigger, &name, action, details));
+            found.push(Delta::new(Kind::Trigger, &name, action, details));
         }
     }
     found
 }
 
-fn fields(old: &Contents, prev: &[FieldDef], new: &Contents, curr: &[FieldDef]) -> Vec<Detail> {
+fn fields(old: &Contents, prev: &[FieldDef], new: &Contents, curr: &[FieldDef]) -> Vec<Aspect> {
     let mut details = Vec::new();
     for (name, a, b) in join_by_name(prev, curr, |field| &field.name) {
         let what = format!("field {name}");
         match (a.map(|f| old.slot_text(&f.slot)), b.map(|f| new.slot_text(&f.slot))) {
-            (None, Some(b)) => details.push(Detail::added(what, b)),
-            (Some(a), None) => details.push(Detail::removed(what, a)),
-            (Some(a), Some(b)) if a != b => details.push(Detail::changed(what, a, b)),
+            (None, Some(b)) => details.push(Aspect::added(what, b)),
+            (Some(a), None) => details.push(Aspect::removed(what, a)),
+            (Some(a), Some(b)) if a != b => details.push(Aspect::changed(what, a, b)),
             _ => {}
         }
     }
@@ -108,12 +109,12 @@ fn fields(old: &Contents, prev: &[FieldDef], new: &Contents, curr: &[FieldDef]) 
     };
     let (a, b) = (order(prev, curr), order(curr, prev));
     if a != b {
-        details.push(Detail::changed("order of fields", a.join(", "), b.join(", ")));
+        details.push(Aspect::changed("order of fields", a.join(", "), b.join(", ")));
     }
     details
 }
 
-fn counters(old: &Contents, new: &Contents) -> Vec<Change> {
+fn counters(old: &Contents, new: &Contents) -> Vec<Delta> {
     let mut found = Vec::new();
     let on = |contents: &Contents, def: &CounterDef| {
         let trigger = contents.schema.triggers.get(usize::from(def.trigger));
@@ -126,16 +127,16 @@ fn counters(old: &Contents, new: &Contents) -> Vec<Change> {
         let describe = |contents, def| format!("{} in {}", on(contents, def), window(def));
         let (action, details) = match (prev, curr) {
             (None, Some(curr)) => {
-                (Action::Added, vec![Detail::added("counts", describe(new, curr))])
+                (Action::Added, vec![Aspect::added("counts", describe(new, curr))])
             }
             (Some(prev), None) => {
-                (Action::Removed, vec![Detail::removed("counts", describe(old, prev))])
+                (Action::Removed, vec![Aspect::removed("counts", describe(old, prev))])
             }
             (Some(prev), Some(curr)) => {
                 let mut details = Vec::new();
                 let mut compare = |what: &str, a: String, b: String| {
                     if a != b {
-                        details.push(Detail::changed(what, a, b));
+                        details.push(Aspect::changed(what, a, b));
                     }
                 };
                 compare("on", on(old, prev), on(new, curr));
@@ -146,7 +147,7 @@ fn counters(old: &Contents, new: &Contents) -> Vec<Change> {
             (None, None) => continue,
         };
         if action != Action::Changed || !details.is_empty() {
-            found.push(Change::new(Kind::Counter, &name, action, details));
+            found.push(Delta::new(Kind::Counter, &name, action, details));
         }
     }
     found

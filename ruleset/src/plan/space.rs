@@ -4,7 +4,7 @@
 //! own slots. Only values that both versions accept are in the space, so a difference found is one
 //! that a game can see.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::lookups::Lookups;
@@ -276,6 +276,12 @@ impl Space {
         })
     }
 
+    /// Maps the slots of one version's context to the indexes of their inputs.
+    pub(super) fn inputs_by_slot(&self, side: Side) -> BTreeMap<usize, usize> {
+        let slot = |input: &Input| if side == Side::Old { input.slots.0 } else { input.slots.1 };
+        self.inputs.iter().enumerate().filter_map(|(at, input)| Some((slot(input)?, at))).collect()
+    }
+
     pub(super) fn position(&self, role: Role) -> usize {
         self.inputs.iter().position(|input| input.role == role).unwrap_or(0)
     }
@@ -299,7 +305,7 @@ impl Input {
     }
 
     /// Converts a value to one version's representation.
-    fn raw(&self, value: i64, side: Side) -> i64 {
+    pub(super) fn raw(&self, value: i64, side: Side) -> i64 {
         match (&self.old_index, side) {
             (Some(old), Side::Old) => {
                 usize::try_from(value).ok().and_then(|at| *old.get(at)?).unwrap_or(0)

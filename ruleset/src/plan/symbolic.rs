@@ -4,6 +4,7 @@
 //! equal expressions share an id. Equal ids in two versions therefore mean equal behavior under equal parameters,
 //! wherever a declaration has moved the slots.
 
+pub(super) mod formula;
 pub(super) mod words;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,7 @@ use wasmparser::{FunctionBody, Operator, Parser, Payload};
 use super::compiled::value_slots;
 use crate::contents::{Code, Contents};
 use crate::ir::{On, Type};
-use crate::layout::{HEADER_BYTES, OutShape, PARAMS_OFFSET};
+use crate::layout::{HEADER_BYTES, NOW_AT, OutShape, PARAMS_OFFSET, PLAYER_AT, SEED_AT};
 use crate::meta::FragmentMeta;
 use crate::value::Value;
 
@@ -35,6 +36,35 @@ enum Node {
     Apply(u8, [Option<Id>; 3]),
 }
 
+/// The place from which a fragment reads an input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Source {
+    /// A field or a counter, by its slot in the context.
+    Slot(usize),
+    Timer(u16),
+    Param(u16),
+    Now,
+    Seed,
+    Player,
+}
+
+impl Source {
+    fn of_context(meta: &FragmentMeta, word: usize) -> Option<Source> {
+        let Some(slot) = word.checked_sub(HEADER_BYTES as usize / 8) else {
+            let header =
+                [(NOW_AT, Source::Now), (SEED_AT, Source::Seed), (PLAYER_AT, Source::Player)];
+            return header
+                .into_iter()
+                .find(|(at, _)| *at as usize / 8 == word)
+                .map(|(_, source)| source);
+        };
+        Some(match slot.checked_sub(meta.timer_slot(0)) {
+            Some(timer) => Source::Timer(timer.try_into().ok()?),
+            None => Source::Slot(slot),
+        })
+    }
+}
+
 /// The expressions of two versions.
 pub(super) struct Expressions<'a> {
     versions: [&'a Contents; 2],
@@ -52,6 +82,7 @@ struct Outputs {
     values: Vec<Vec<(String, Id, Type)>>,
     /// The conditions of each mask's entries.
     masks: Vec<[Id; 64]>,
+    sources: BTreeMap<Id, Source>,
 }
 
 /// A rule or a loot entry's condition, by its position in a fragment.
@@ -118,7 +149,8 @@ impl<'a> Expressions<'a> {
 
     fn outputs(&mut self, side: usize, code: &Code) -> Option<Outputs> {
         let (contents, meta, shape) = (self.versions[side], &code.meta, OutShape::of(&code.meta));
-        let slots = self.execute(side, code)?;
+        let mut sources = BTreeMap::new();
+        let slots = self.execute(side, code, &mut sources)?;
         let slot = |at: usize| slots.get(&at).copied();
         let words = (0..shape.words + shape.masks).map(|at| self.bits(slot(at)?));
         let mut words = words.collect::<Option<Vec<_>>>()?;
@@ -144,11 +176,16 @@ impl<'a> Expressions<'a> {
             let slots = value_slots(meta, &shape, rule).into_iter();
             slots.map(|(label, at, ty)| Some((label, slot(at)?, ty))).collect()
         });
-        Some(Outputs { values: values.collect::<Option<_>>()?, rules, masks })
+        Some(Outputs { values: values.collect::<Option<_>>()?, rules, masks, sources })
     }
 
-    /// Returns the expression that the code stores in each output slot.
-    fn execute(&mut self, side: usize, code: &Code) -> Option<BTreeMap<usize, Id>> {
+    /// Returns the expression that the code stores in each output slot, and fills in the `sources`.
+    fn execute(
+        &mut self,
+        side: usize,
+        code: &Code,
+        sources: &mut BTreeMap<Id, Source>,
+    ) -> Option<BTreeMap<usize, Id>> {
         let payloads = Parser::new(0).parse_all(&code.wasm).flatten();
         let bodies = payloads.filter_map(|payload| match payload {
             Payload::CodeSectionEntry(body) => Some(body),
@@ -192,12 +229,25 @@ impl<'a> Expressions<'a> {
                     }
                     Operator::I64Load { memarg } if memarg.offset % 8 == 0 => {
                         let word = memarg.offset as usize / 8;
-                        match pop()? {
-                            base if base == out => self.node(*slots.get(&word)?).clone(),
-                            base if base == context => self.input(side, &code.meta, word)?,
-                            base if base == zero => self.param(side, word)?,
+                        let (node, source) = match pop()? {
+                            base if base == out => (self.node(*slots.get(&word)?).clone(), None),
+                            base if base == context => (
+                                self.input(side, &code.meta, word)?,
+                                Source::of_context(&code.meta, word),
+                            ),
+                            base if base == zero => {
+                                let slot = word.checked_sub(PARAMS_OFFSET as usize / 8)?;
+                                (
+                                    self.param(side, slot)?,
+                                    Some(Source::Param(slot.try_into().ok()?)),
+                                )
+                            }
                             _ => return None,
-                        }
+                        };
+                        let id = self.id(node);
+                        sources.extend(source.map(|source| (id, source)));
+                        stack.push(id);
+                        continue;
                     }
                     Operator::I32Const { value } => Node::Const(value.into()),
                     Operator::I64Const { value } => Node::Const(value),
@@ -240,9 +290,8 @@ impl<'a> Expressions<'a> {
         }))
     }
 
-    /// Names a word of the parameter page.
-    fn param(&self, side: usize, word: usize) -> Option<Node> {
-        let index = word.checked_sub(PARAMS_OFFSET as usize / 8)?;
+    /// Names a slot of the parameter page.
+    fn param(&self, side: usize, index: usize) -> Option<Node> {
         let param = self.versions[side].schema.params.get(index)?;
         Some(Node::Named(format!("param.{} {}", param.name, self.encoding(side, param.slot.ty))))
     }

@@ -1,5 +1,6 @@
 //! Tests plans for small edits to one rule set. Each witness is verified on both versions.
 
+mod amounts;
 mod completeness;
 mod content;
 mod edits;
@@ -7,6 +8,7 @@ mod equivalence;
 mod loot;
 mod odds;
 mod renames;
+mod values;
 mod witnesses;
 
 use super::*;

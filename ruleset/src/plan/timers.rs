@@ -1,6 +1,7 @@
 //! Compares timers' schedules and upcoming firings.
 
-use super::{Action, Change, Detail, Kind, join_by_name};
+use super::model::{Aspect, Delta, Sense};
+use super::{Action, Kind, join_by_name};
 use crate::calendar::{active_until, zone_of};
 use crate::contents::Contents;
 use crate::ir::{Missed, Schedule, TimerDef};
@@ -10,12 +11,12 @@ use crate::value::duration_text;
 /// Number of upcoming firings shown for a changed timer.
 const NEXT_COUNT: usize = 3;
 
-pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change> {
+pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Delta> {
     let mut found = Vec::new();
     for (name, prev, curr) in join_by_name(&old.timers, &new.timers, |timer| &timer.name) {
         let (action, mut details) = match (prev, curr) {
-            (None, Some(curr)) => (Action::Added, describe(new, curr, at_ms, Detail::added)),
-            (Some(prev), None) => (Action::Removed, describe(old, prev, at_ms, Detail::removed)),
+            (None, Some(curr)) => (Action::Added, describe(new, curr, at_ms, Aspect::added)),
+            (Some(prev), None) => (Action::Removed, describe(old, prev, at_ms, Aspect::removed)),
             (Some(prev), Some(curr)) if prev != curr => {
                 (Action::Changed, diff((old, prev), (new, curr), at_ms))
             }
@@ -34,29 +35,30 @@ pub(super) fn changes(old: &Contents, new: &Contents, at_ms: i64) -> Vec<Change>
             }
             (_, Some(after)) => Some(format!("active now, {after}")),
         };
-        details.splice(..0, now.map(|what| Detail { what, old: None, new: None }));
-        found.push(Change::new(Kind::Timer, &name, action, details));
+        details.splice(..0, now.map(|what| Aspect::note(what).meaning(Sense::Urgent)));
+        found.push(Delta::new(Kind::Timer, &name, action, details));
     }
     found
 }
 
 /// Rewords the change of a timer that fires once. Its source is a yearly timer with exceptions and an end.
-pub(super) fn word_once(versions: [&Contents; 2], change: &mut Change, at_ms: i64) {
+pub(super) fn word_once(versions: [&Contents; 2], change: &mut Delta, at_ms: i64) {
     let timers = versions.map(|one| one.timers.iter().find(|timer| timer.name == change.name));
     let periods = [0, 1].map(|side| once(versions[side], timers[side]?, at_ms));
     if periods[0] == periods[1] {
         return;
     }
     let is_all = [0, 1].iter().all(|side| timers[*side].is_some() == periods[*side].is_some());
-    if !is_all && change.details.iter().all(|one| one.what != "next") {
+    if !is_all && change.details.iter().all(|one| one.sense != Sense::Next) {
         return;
     }
-    let replaced = ["schedule", "duration", "exceptions", "until", "next"];
-    change.details.retain(|one| !is_all || !replaced.contains(&one.what.as_str()));
+    change.details.retain(|one| {
+        !is_all || !matches!(one.sense, Sense::Schedule | Sense::Period | Sense::Next)
+    });
     let [old, new] =
         [0, 1].map(|side| timers[side].map(|_| periods[side].as_deref().unwrap_or("recurring")));
     let [old, new] = [old, new].map(|text| text.map(str::to_owned));
-    change.details.insert(0, Detail { what: String::new(), old, new });
+    change.details.insert(0, Aspect::new("", old, new));
 }
 
 fn once(contents: &Contents, timer: &TimerDef, at_ms: i64) -> Option<String> {
@@ -76,11 +78,11 @@ fn describe(
     contents: &Contents,
     timer: &TimerDef,
     at_ms: i64,
-    detail: impl Fn(&'static str, String) -> Detail,
-) -> Vec<Detail> {
-    let mut details = vec![detail("schedule", schedule(timer))];
+    detail: impl Fn(&'static str, String) -> Aspect,
+) -> Vec<Aspect> {
+    let mut details = vec![detail("schedule", schedule(timer)).meaning(Sense::Schedule)];
     if timer.duration_ms > 0 {
-        details.push(detail("duration", duration(timer)));
+        details.push(detail("duration", duration(timer)).meaning(Sense::Period));
     }
     if timer.missed != Missed::Skip {
         details.push(detail("missed", missed(timer)));
@@ -89,12 +91,12 @@ fn describe(
         details.push(detail("jitter", jitter(timer)));
     }
     if !timer.except.days.is_empty() {
-        details.push(detail("exceptions", excluded_dates(timer)));
+        details.push(detail("exceptions", excluded_dates(timer)).meaning(Sense::Period));
     }
     if timer.except.until_ms.is_some() {
-        details.push(detail("until", until(timer)));
+        details.push(detail("until", until(timer)).meaning(Sense::Period));
     }
-    details.push(detail("next", next_firings(contents, timer, at_ms)));
+    details.push(detail("next", next_firings(contents, timer, at_ms)).meaning(Sense::Next));
     details
 }
 
@@ -113,20 +115,20 @@ fn diff(
     (old, prev): (&Contents, &TimerDef),
     (new, curr): (&Contents, &TimerDef),
     at_ms: i64,
-) -> Vec<Detail> {
+) -> Vec<Aspect> {
     let mut details = Vec::new();
-    let mut compare = |what: &str, a: String, b: String| {
+    let mut compare = |what: &str, sense: Sense, a: String, b: String| {
         if a != b {
-            details.push(Detail::changed(what, a, b));
+            details.push(Aspect::changed(what, a, b).meaning(sense));
         }
     };
-    compare("schedule", schedule(prev), schedule(curr));
-    compare("duration", duration(prev), duration(curr));
-    compare("missed", missed(prev), missed(curr));
-    compare("jitter", jitter(prev), jitter(curr));
-    compare("exceptions", excluded_dates(prev), excluded_dates(curr));
-    compare("until", until(prev), until(curr));
-    compare("next", next_firings(old, prev, at_ms), next_firings(new, curr, at_ms));
+    compare("schedule", Sense::Schedule, schedule(prev), schedule(curr));
+    compare("duration", Sense::Period, duration(prev), duration(curr));
+    compare("missed", Sense::Edit, missed(prev), missed(curr));
+    compare("jitter", Sense::Edit, jitter(prev), jitter(curr));
+    compare("exceptions", Sense::Period, excluded_dates(prev), excluded_dates(curr));
+    compare("until", Sense::Period, until(prev), until(curr));
+    compare("next", Sense::Next, next_firings(old, prev, at_ms), next_firings(new, curr, at_ms));
     details
 }
 

@@ -2,6 +2,7 @@
 
 pub mod checkout;
 mod git;
+pub mod limit;
 pub mod odds;
 pub mod remarks;
 pub mod reverts;
@@ -19,7 +20,7 @@ use cairn_cli::output::{self, Format};
 use cairn_client::channel;
 use cairn_client::compare::Downloads;
 use cairn_console::changes::changes;
-use cairn_ruleset::plan::review::Review;
+use cairn_ruleset::plan::review::{Excess, Review, ValueCheck};
 use cairn_ruleset::plan::{Action, Comparison, Extent, Kind, Odds};
 use cairn_ruleset::sim::ROLLS_PER_PLAYER;
 use cairn_types::channels::Channel;
@@ -32,6 +33,7 @@ use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 
 use self::checkout::Checkout;
+use self::limit::ValueLimit;
 use self::remarks::Fleet;
 use self::reverts::{Found, New, Revert};
 use super::version::Version;
@@ -42,11 +44,12 @@ const EXAMPLES: &str = "Examples:
   cairn plan hunt-1.4.1.bundle rules/             # compare a bundle with a directory
   cairn plan old/ new/ --at 2026-12-01T00:00:00Z  # compare timers from this time on
   cairn plan rules/ -o json                       # for CI; exits with 3 on any difference
-  cairn plan rules/ --max-odds-change 3x          # for CI; exits with 3 only if odds triple or fall to a third";
+  cairn plan rules/ --max-odds-change 3x          # for CI; exits with 3 only if odds triple or fall to a third
+  cairn plan rules/ --max-value-change 3x         # the same for parameters, cells and the amounts of rules";
 
 /// Show the effect of a change on values, odds, dates, rule decisions, tables and files
 #[derive(Debug, clap::Args)]
-#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no semantic difference, 3 the versions differ; with --max-odds-change, 3 only if that limit is exceeded")]
+#[command(before_help = EXAMPLES, after_help = "Exit codes: 0 no semantic difference, 3 the versions differ; with --max-odds-change or --max-value-change, 3 only if a limit is exceeded")]
 pub struct Args {
     /// Old version (a directory, rule file or bundle); if it is the only argument, the new version
     first: PathBuf,
@@ -61,6 +64,8 @@ pub struct Args {
     /// Largest factor by which an item may drop more or less, such as 3x; other differences then exit with 0
     #[arg(long, value_name = "FACTOR")]
     max_odds_change: Option<Factor>,
+    #[command(flatten)]
+    values: ValueLimit,
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
@@ -87,6 +92,12 @@ struct Report<'a> {
     /// Only with `--max-odds-change`.
     #[serde(flatten)]
     odds: Option<&'a odds::Check>,
+    /// Only with `--max-value-change`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    values_over_limit: Option<&'a [Excess]>,
+    /// Only with a limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_examined: Option<&'a [String]>,
     /// Only during a rollout: the plans for the baseline's hosts and for the canaries.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     rollout: Vec<Report<'a>>,
@@ -117,6 +128,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     };
     let (mut found, mut groups) = (Found::default(), Vec::new());
     let mut fleet = Fleet::default();
+    let limits = Limits { odds: args.max_odds_change, values: args.values.clone() };
     if args.second.is_none() {
         let client = args.node.client()?;
         let downloads = Downloads::new(&client, []);
@@ -127,8 +139,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         match current.await {
             Ok(current) => {
                 fleet = remarks::fleet(&client, &current.channel).await;
-                groups =
-                    rollout_groups(&downloads, &current, args.max_odds_change.is_some()).await?;
+                groups = rollout_groups(&downloads, &current, limits.is_set()).await?;
                 let new = (
                     New::Local(&new),
                     new.contents.source.as_ref().map(|_| Checkout::Path(&args.first)),
@@ -137,15 +148,14 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             }
             // A limit must not pass while a rollout may be running.
             Err(failure)
-                if args.max_odds_change.is_some()
-                    && matches!(failure.exit, Exit::Unreachable | Exit::Timeout) =>
+                if limits.is_set() && matches!(failure.exit, Exit::Unreachable | Exit::Timeout) =>
             {
                 return Err(failure);
             }
             Err(failure) => found.unchecked = Some(failure.message),
         }
     }
-    let options = (args.full, args.max_odds_change, &found.reverts[..]);
+    let options = (args.full, &limits, &found.reverts[..]);
     let mut paths = args.second.iter().chain([&args.first]);
     let rules = paths.find(|path| crate::version::is_rules(path)).map(PathBuf::as_path);
     let exit = print((&old, &groups), (&new, rules, "--full"), &fleet, at_ms, options, format)?;
@@ -194,12 +204,31 @@ pub fn between(
 ) -> Result<Exit, Failure> {
     let for_more =
         format!("`{}`", history_command(channel, [&old.contents.version, &new.contents.version]));
-    print((old, &[]), (new, None, &for_more), &Fleet::default(), at_ms, (full, None, &[]), format)
+    print(
+        (old, &[]),
+        (new, None, &for_more),
+        &Fleet::default(),
+        at_ms,
+        (full, &Limits::default(), &[]),
+        format,
+    )
 }
 
 /// The command that shows every difference between two published versions.
 pub fn history_command(channel: &str, [old, new]: [&str; 2]) -> String {
     sanitize(&format!("cairn history {old} {new} --full --channel {channel}")).into_owned()
+}
+
+#[derive(Default)]
+struct Limits {
+    odds: Option<Factor>,
+    values: ValueLimit,
+}
+
+impl Limits {
+    fn is_set(&self) -> bool {
+        self.odds.is_some() || self.values.max_value_change.is_some()
+    }
 }
 
 /// The plan for the hosts that have `old`.
@@ -208,16 +237,19 @@ struct Part<'a> {
     old: &'a Version,
     comparison: Comparison<'a>,
     check: Option<odds::Check>,
+    /// The values beyond their limit that fail it, and those that are allowed.
+    excesses: [Vec<Excess>; 2],
+    not_examined: Vec<String>,
 }
 
-/// `groups` has the versions of a rollout. They affect the exit code only through `odds_max`. `for_more` is what
+/// `groups` has the versions of a rollout. They affect the exit code only through `limits`. `for_more` is what
 /// shows the omitted parts.
 fn print(
     (old, groups): (&Version, &[(String, Version)]),
     (new, rules, for_more): (&Version, Option<&Path>, &str),
     fleet: &Fleet,
     at_ms: i64,
-    (full, odds_max, reverts): (bool, Option<Factor>, &[Revert]),
+    (full, limits, reverts): (bool, &Limits, &[Revert]),
     format: Format,
 ) -> Result<Exit, Failure> {
     let mut olds: Vec<_> = groups.iter().map(|(heading, old)| (Some(&**heading), old)).collect();
@@ -228,14 +260,31 @@ fn print(
     let mut parts = Vec::new();
     for (heading, old) in olds {
         let comparison = compare(old, new, at_ms)?;
-        let check = odds_max.map(|max| odds::Check::new([old, new], &comparison, at_ms, max));
-        parts.push(Part { heading, old, comparison, check });
+        let mut not_examined = Vec::new();
+        let check = limits
+            .odds
+            .map(|max| odds::Check::new([old, new], &comparison, (at_ms, max), &mut not_examined));
+        let values = limits
+            .values
+            .max_value_change
+            .map(|max| ValueCheck::new(&comparison, &|factor| max.is_exceeded_by(factor)));
+        let ValueCheck { over, not_examined: mut gaps } = values.unwrap_or_default();
+        gaps.retain(|gap| !not_examined.contains(gap));
+        not_examined.extend(gaps);
+        parts.push(Part {
+            heading,
+            old,
+            comparison,
+            check,
+            excesses: limits.values.partition(over),
+            not_examined,
+        });
     }
     let remarks = remarks::remarks(&parts[0].old.contents, &new.contents, fleet, at_ms);
     let extent = if full { Extent::Full } else { Extent::Brief };
     if format == Format::Json {
         let report = |at: usize| {
-            let Part { old, comparison, check, .. } = &parts[at];
+            let Part { old, comparison, check, excesses: [over, _], not_examined, .. } = &parts[at];
             Report {
                 old: &old.label,
                 new: &new.label,
@@ -250,6 +299,8 @@ fn print(
                 reverts: &[],
                 remarks: &[],
                 odds: check.as_ref(),
+                values_over_limit: limits.values.max_value_change.map(|_| &over[..]),
+                not_examined: limits.is_set().then_some(not_examined),
                 rollout: Vec::new(),
             }
         };
@@ -260,7 +311,8 @@ fn print(
         let written = written.and_then(|()| writeln!(out));
         out.finish(written)?;
     }
-    for Part { heading, old, comparison, check } in &parts {
+    for Part { heading, old, comparison, check, excesses: [over, allowed], not_examined } in &parts
+    {
         if format == Format::Table {
             match heading {
                 Some(heading) => output::line(&format!("\n{}:", sanitize(heading))),
@@ -274,14 +326,20 @@ fn print(
                 output::note(&odds_note());
             }
         }
-        check.iter().flat_map(odds::Check::lines).for_each(|line| output::note(&sanitize(&line)));
+        let lines = (check.iter().flat_map(odds::Check::item_lines))
+            .chain(not_examined.iter().map(|effect| format!("not examined: {effect}")))
+            .chain(check.iter().flat_map(odds::Check::findings))
+            .chain(limits.values.lines(over, allowed));
+        lines.for_each(|line| output::note(&sanitize(&line)));
     }
     remarks.iter().for_each(|remark| output::note(&format!("remark: {}", sanitize(remark))));
-    let passed = match odds_max {
-        Some(_) => {
-            parts.iter().flat_map(|one| &one.check).all(|one| one.odds_over_limit.is_empty())
-        }
-        None => parts[own].comparison.is_empty(),
+    let is_within = |one: &Part<'_>| {
+        one.excesses[0].is_empty() && one.check.iter().all(|check| check.odds_over_limit.is_empty())
+    };
+    let passed = if limits.is_set() {
+        parts.iter().all(is_within)
+    } else {
+        parts[own].comparison.is_empty()
     };
     Ok(if passed { Exit::Ok } else { Exit::Findings })
 }

@@ -160,7 +160,8 @@ pub fn breaking_changes(old: &Contents, new: &Contents) -> Result<Vec<Break>, Fa
     Ok(breaks.collect())
 }
 
-/// Evaluates a published version on the recent inputs of a channel's games.
+/// Evaluates a published version on the recent inputs of a channel's games. An agent before 0.11 leaves out the
+/// `amounts`.
 ///
 /// # Errors
 /// As [`Client::read`]; exit code 2 for an agent before 0.5.
@@ -169,16 +170,24 @@ pub async fn preview(
     channel: &str,
     version: &BundleRef,
     timeout: Duration,
+    amounts: bool,
 ) -> Result<Preview, Failure> {
-    let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-    let body = serde_json::to_vec(&Request { digest: version.digest, timeout_ms });
-    let body = body.map_err(|error| Failure::internal(error.to_string()))?;
-    let (path, client) = (
-        format!("/v1/channels/{channel}/preview"),
-        client.with_timeout(timeout.saturating_add(PREVIEW_MARGIN)),
-    );
-    let headers = [("content-type", "application/json".to_owned())];
-    let response = client.send(Method::POST, &path, &headers, body.into()).await?;
+    let send = async |amounts: bool| {
+        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+        let body = serde_json::to_vec(&Request { digest: version.digest, timeout_ms, amounts });
+        let body = body.map_err(|error| Failure::internal(error.to_string()))?;
+        let surveys = timeout.saturating_mul(1 + u32::from(amounts));
+        let (path, client) = (
+            format!("/v1/channels/{channel}/preview"),
+            client.with_timeout(surveys.saturating_add(PREVIEW_MARGIN)),
+        );
+        let headers = [("content-type", "application/json".to_owned())];
+        client.send(Method::POST, &path, &headers, body.into()).await
+    };
+    let mut response = send(amounts).await?;
+    if amounts && response.status == StatusCode::BAD_REQUEST {
+        response = send(false).await?;
+    }
     // The channel has been resolved, so it is the route that is missing.
     if response.status == StatusCode::NOT_FOUND {
         return Err(Failure::usage("this agent's release has no previews")

@@ -1,6 +1,7 @@
 //! Renders the differences between two versions in the terms of the rule source. No I/O.
 
-use cairn_ruleset::plan::review::{EDITS_SHOWN, Review, Reviewed};
+use cairn_ruleset::amounts::Amount;
+use cairn_ruleset::plan::review::{EDITS_SHOWN, Line, Review, Reviewed};
 use cairn_ruleset::plan::{
     Action, Change, ContentChange, Decision, Detail, Excerpt, Extent, Kind, Witness,
 };
@@ -12,6 +13,8 @@ use crate::schedule::words;
 /// The changes of each sort, and the consequences of one change, that are not folded.
 const CHANGES_SHOWN: usize = 100;
 const EFFECTS_SHOWN: usize = 8;
+/// A number that changes by more than this factor is marked. It is the manual's `--max-value-change`.
+const MARKED_FACTOR: f64 = 3.0 + 1e-9;
 /// Maximum number of folded cells and lines of all tables and files. The page names a command for the rest.
 const FOLDED_MAX: usize = 10_000;
 
@@ -20,7 +23,7 @@ const FOLDED_MAX: usize = 10_000;
 pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
     let (fragments, rules): (Vec<_>, Vec<_>) =
         review.edited.iter().partition(|one| one.change.kind == Kind::Fragment);
-    let rewritten: usize = fragments.iter().map(|one| one.change.details.len()).sum();
+    let rewritten: usize = fragments.iter().map(|one| one.edits.len()).sum();
     let is_prominent = rules.is_empty()
         || fragments
             .iter()
@@ -43,6 +46,7 @@ pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
         (list(rules.into_iter().map(rule_change).collect()))
         (list(files.collect()))
         (list(review.affected.iter().map(rule_change).collect()))
+        @for gap in &review.gaps { p class="soft" { "Not compared: " (gap) } }
         @if !fragments.is_empty() { details class="notice look" open[is_prominent] {
             summary { "The code of " (plural(rewritten, "rule")) " changed. No example of a difference was found, so review the source" }
             (list(fragments.into_iter().map(rule_change).collect()))
@@ -63,22 +67,29 @@ fn folded<T>([first, rest]: [&[T]; 2], render: impl Fn(&[T]) -> Markup) -> Marku
     }
 }
 
-fn rule_change(Reviewed { change, effects }: &Reviewed) -> Markup {
-    let (kind, name) = change.title();
-    let render = |details: &[Detail]| {
-        html! { @for one in details {
-            @if change.kind == Kind::Timer && one.what == "schedule" { (in_words(one)) }
-            (detail(&Extent::Brief.detail(one), change.action))
-        } }
-    };
+/// Renders the amounts of a preview.
+pub(crate) fn amounts(all: &[Amount]) -> Markup {
+    let all = Vec::from_iter(all.iter().map(Line::of_amount));
+    html! { @if !all.is_empty() { ul class="changes" { li {
+        p class="soft" { "Mean amounts, live and candidate:" }
+        (fold(&all, EFFECTS_SHOWN, |all| lines(all, Action::Changed)))
+    } } } }
+}
+
+fn rule_change(Reviewed { change, edits, effects, values, amounts }: &Reviewed) -> Markup {
+    let render = |all: &[Line]| lines(all, change.action);
     html! {
         li {
-            (head(change.action, kind, name))
-            (fold(&change.details, EDITS_SHOWN, render))
-            @if !effects.is_empty() && !change.details.is_empty() { p class="soft" { "Resulting chances:" } }
+            (head(change.action, change.title().0, change.title().1))
+            (fold(edits, EDITS_SHOWN, render))
+            @if !effects.is_empty() && !edits.is_empty() { p class="soft" { "Resulting chances:" } }
             (fold(effects, EFFECTS_SHOWN, render))
+            @if !values.is_empty() { p class="part" { "Players get" } }
+            (fold(values, EDITS_SHOWN, |all| lines(all, Action::Added)))
+            @if !amounts.is_empty() { p class="part" { "Pays on generated inputs" } }
+            (lines(amounts, Action::Added))
             @match &change.decision {
-                Some(Decision::Differs(witness)) => (example(change, witness)),
+                Some(Decision::Differs(witness)) => (example(change, edits, witness)),
                 Some(Decision::NotCompared { reason }) => p class="soft" { "Not compared: " (reason) },
                 _ => {}
             }
@@ -88,7 +99,7 @@ fn rule_change(Reviewed { change, effects }: &Reviewed) -> Markup {
 }
 
 /// Renders an input on which the versions differ. It is shown at once only if the change has no other values.
-fn example(change: &Change, witness: &Witness) -> Markup {
+fn example(change: &Change, edits: &[Line], witness: &Witness) -> Markup {
     let fields = witness.context.iter().map(|(name, value)| format!("{name} = {value}"));
     let what = fields.reduce(|all, next| format!("{all}, {next}")).map(|all| format!("with {all}"));
     let [old, new] = [&witness.old, &witness.new].map(|text| match (change.kind, text.as_str()) {
@@ -97,8 +108,8 @@ fn example(change: &Change, witness: &Witness) -> Markup {
         _ => Some(text.clone()),
     });
     html! {
-        @if change.details.iter().all(|one| one.old.is_none() && one.new.is_none()) {
-            (detail(&Detail { what: what.unwrap_or_else(|| "for example".to_owned()), old, new }, change.action))
+        @if edits.iter().all(|one| one.detail.old.is_none() && one.detail.new.is_none()) {
+            p { (detail(&Detail { what: what.unwrap_or_else(|| "for example".to_owned()), old, new }, change.action)) }
         }
         details class="soft" { summary { "Example input" } "decides differently " (witness.line()) }
     }
@@ -106,17 +117,20 @@ fn example(change: &Change, witness: &Witness) -> Markup {
 
 fn in_words(schedule: &Detail) -> Markup {
     let [old, new] = [&schedule.old, &schedule.new].map(|side| words(side.as_ref()?));
-    html! { @if old != new { (detail(&Detail { what: "starts".to_owned(), old, new }, Action::Added)) } }
+    html! { @if old != new { p { (detail(&Detail { what: "starts".to_owned(), old, new }, Action::Added)) } } }
 }
 
 fn content(change: ContentChange<'_>, excerpt: &Excerpt, for_more: &str) -> Markup {
-    let Excerpt { details, lines, omitted } = excerpt;
+    let Excerpt { details, lines: diff, omitted } = excerpt;
+    let pre = |all: &[String]| html! { pre { @for line in all { (diff_line(line)) br; } } };
+    let whole = change.whole_lines(diff[0].len() + diff[1].len());
     html! {
         li {
             (head(change.action, change.kind.word(), change.name))
             p class="soft" { (change.totals) }
-            (folded([&details[0], &details[1]], |all| html! { @for one in all { (detail(one, change.action)) } }))
-            (folded([&lines[0], &lines[1]], |all| html! { pre { @for line in all { (diff_line(line)) br; } } }))
+            (folded([&details[0], &details[1]], |all| lines(all, change.action)))
+            (folded([&diff[0], &diff[1]], pre))
+            @if !whole.is_empty() { details { summary { "Long lines in full" } (pre(&whole)) } }
             @if *omitted > 0 {
                 p class="soft" { "and " (omitted) " more, which " code { (for_more) } " shows" }
             }
@@ -138,6 +152,24 @@ fn head(action: Action, kind: &str, name: &str) -> Markup {
     }
 }
 
+/// Shortens a long value, and folds the whole of it below.
+fn lines(all: &[Line], action: Action) -> Markup {
+    html! { @for line in all {
+        @let brief = Extent::Brief.detail(&line.detail);
+        @if line.is_schedule { (in_words(&line.detail)) }
+        p .now[line.is_urgent] {
+            (detail(&brief, action))
+            @if let Some(factor) = line.factor.filter(|factor| *factor > MARKED_FACTOR) {
+                " " span class="badge act" { @if factor.is_finite() { (format!("{factor:.1}x")) } @else { "zero, or another sign" } }
+            }
+        }
+        @if brief != line.detail { details { summary { "In full" } p { (detail(&line.detail, action)) } } }
+        @if !line.items.is_empty() {
+            div class="items" { (fold(&line.items, Line::ITEMS_SHOWN, |all| lines(all, Action::Changed))) }
+        }
+    } }
+}
+
 fn detail(detail: &Detail, action: Action) -> Markup {
     let has_values = detail.old.is_some() || detail.new.is_some();
     let separator = match (&detail.old, &detail.new, action) {
@@ -147,13 +179,11 @@ fn detail(detail: &Detail, action: Action) -> Markup {
         _ => ": ",
     };
     html! {
-        p .now[detail.what.starts_with("active now") || detail.what.starts_with("ends at once")] {
-            @if has_values && !detail.what.is_empty() { span class="soft" { (sanitize(&detail.what)) (separator) } }
-            @else { (sanitize(&detail.what)) }
-            @if let Some(old) = &detail.old { del { (sanitize(old)) } }
-            @if detail.old.is_some() && detail.new.is_some() { " → " }
-            @if let Some(new) = &detail.new { ins { (sanitize(new)) } }
-        }
+        @if has_values && !detail.what.is_empty() { span class="soft" { (sanitize(&detail.what)) (separator) } }
+        @else { (sanitize(&detail.what)) }
+        @if let Some(old) = &detail.old { del { (sanitize(old)) } }
+        @if detail.old.is_some() && detail.new.is_some() { " → " }
+        @if let Some(new) = &detail.new { ins { (sanitize(new)) } }
     }
 }
 

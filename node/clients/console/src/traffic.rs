@@ -172,9 +172,10 @@ pub fn preview(preview: &Preview) -> Markup {
                 li { strong class="refused" { (trigger) ": " (plural(count as usize, "input")) " refused" } ", " (sentence(cause)) }
             }
         }
+        @if let Some(amounts) = &preview.amounts { (crate::changes::amounts(&amounts.found.changes)) }
         (plot("Share of the trigger's inputs", ["live", "candidate"], shifts.collect()))
         p class="soft" {
-            "Not examined: triggers without recent inputs, later dates, pity, and whatever games read or roll directly. "
+            "Not examined: triggers without recent inputs, drops at later dates, pity, and whatever games read or roll directly. "
             code { "cairn preview" } " lists the changes concerned."
         }
         @if let Some(first) = preview.coverage.missing.first() {

@@ -1,11 +1,12 @@
 //! Shadow evaluation: what a candidate version would decide on recent real inputs.
 //!
-//! Nodes exchange [`Totals`] in postcard, so its fields are a wire format.
+//! Nodes exchange [`Totals`] and [`Amounts`] in postcard, so their fields are a wire format.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
+use cairn_bundle::amounts::Amount;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +15,8 @@ use crate::traffic::{Coverage, Tally, add};
 
 /// Minimum number of drops in either version for an item's odds to be significant.
 pub const DROPS_MIN: u64 = 10;
+/// Maximum number of later times at which a node compares amounts. It takes the earliest.
+pub const MOMENTS_MAX: usize = 64;
 
 /// The body of `POST /v1/channels/RULESET/NAME/preview`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -23,10 +26,13 @@ pub struct Request {
     pub digest: Digest,
     /// Timeout for the nodes' responses.
     pub timeout_ms: u32,
+    /// Whether a second survey compares the amounts. Releases before 0.11 refuse the field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub amounts: bool,
 }
 
 /// The response to a [`Request`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Preview {
     /// `<ruleset>/<name>`.
     pub channel: String,
@@ -34,6 +40,39 @@ pub struct Preview {
     pub coverage: Coverage,
     /// The sum of the nodes' results.
     pub totals: Totals,
+    /// Only on request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub amounts: Option<AmountSurvey>,
+}
+
+/// The result of the second survey, which asks the nodes that have answered the first.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct AmountSurvey {
+    pub coverage: Coverage,
+    /// Only the [notable](cairn_bundle::amounts::notable) ones.
+    #[serde(flatten)]
+    pub found: Amounts,
+}
+
+/// The numeric fields that differ between a live version and the candidate.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Amounts {
+    pub changes: Vec<Amount>,
+    /// Whether a node left out the smallest changes, or times beyond [`MOMENTS_MAX`].
+    pub truncated: bool,
+}
+
+impl Amounts {
+    /// Adds another node's results.
+    pub fn merge(&mut self, other: Amounts) {
+        self.truncated |= other.truncated;
+        let mut all = BTreeMap::new();
+        for one in std::mem::take(&mut self.changes).into_iter().chain(other.changes) {
+            let known = all.entry((one.name.clone(), one.when.clone()));
+            known.and_modify(|known: &mut Amount| known.merge(&one)).or_insert(one);
+        }
+        self.changes = all.into_values().collect();
+    }
 }
 
 /// The results of evaluating inputs on a live version and on the candidate.

@@ -35,7 +35,7 @@ pub async fn preview(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Preview>, Problem> {
-    let Request { digest, timeout_ms } =
+    let Request { digest, timeout_ms, amounts } =
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
     let full_name = format!("{ruleset}/{name}");
     let channel = api.managed_channel(Some(&full_name)).await?;
@@ -47,7 +47,13 @@ pub async fn preview(
         return Err(Problem::bad("bad-request", "the version is of another rule set", detail));
     }
     let timeout = Duration::from_millis(timeout_ms.into());
-    api.agent.preview(channel, digest, timeout).await.map(Json).map_err(to_problem)
+    let mut preview = api.agent.preview(channel, digest, timeout).await.map_err(to_problem)?;
+    if amounts {
+        // A busy agent leaves them out, and still has the totals.
+        preview.amounts =
+            api.agent.amounts(channel, digest, timeout, &preview.coverage.missing).await.ok();
+    }
+    Ok(Json(preview))
 }
 
 fn to_problem(error: SurveyError) -> Problem {

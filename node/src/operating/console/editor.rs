@@ -24,6 +24,7 @@ use cairn_authoring::local;
 use cairn_client::Client;
 use cairn_console::arguments::Fields;
 use cairn_console::editor::{Rewrite, Rules, SCRIPT, Saves, choose_param, pages};
+use cairn_console::parts::sentence;
 use cairn_merkle::Digest;
 use cairn_ruleset::lang::Source;
 use cairn_types::exit::Exit;
@@ -224,6 +225,18 @@ impl Editor {
         let message = form.message(sent);
         let edited = form.apply(sent, cairn_authoring::plan::instant(None)?);
         let files = edited.map(|text| vec![Rewrite::of(file, text)]);
+        if sent.contains_key("try") {
+            let effect = files.and_then(|files| self.effect(&sources, &files));
+            let effect = effect.unwrap_or_else(|failure| html! { p class="soft" { "No values yet: " (sentence(&failure.message)) } });
+            let page = pages::form_with(
+                (&form, &self.context(&sources, timer)),
+                &token,
+                sent,
+                None,
+                &effect,
+            );
+            return Ok(Html(page).into_response());
+        }
         Ok(match files.and_then(|files| self.save(&sources, files, message)) {
             Ok(()) => Redirect::to("/edit/plan?saved").into_response(),
             Err(failure) => {

@@ -223,7 +223,7 @@ impl Console {
                 let limits = if action == Action::Release { APPROVAL } else { PREVIEW };
                 let changes = target.map(|new| self.render_served(&current, new, limits));
                 let released = live.filter(|_| action == Action::Release);
-                let preview = released.map(|(_, new)| self.render_preview(&current, new));
+                let preview = released.map(|(_, new)| self.render_preview(&current, new, true));
                 let release = target.filter(|_| action == Action::Release);
                 let warnings = release.map(|new| self.warnings(&current, new));
                 let reverts = release.map(|new| self.reverts(&current, new));
@@ -327,7 +327,7 @@ impl Console {
     }
 
     /// Renders a version's decisions on recent game inputs, or the error.
-    async fn render_preview(&self, current: &Channel, target: &str) -> Markup {
+    async fn render_preview(&self, current: &Channel, target: &str, amounts: bool) -> Markup {
         let preview = async {
             let version = channel::find_version(&self.client, current, target).await?;
             if version.envelope_bytes > PREVIEW.envelope_bytes_max {
@@ -336,7 +336,8 @@ impl Console {
                 );
                 return Err(Failure::usage(message));
             }
-            compare::preview(&self.client, &current.channel, &version, PREVIEW.timeout).await
+            compare::preview(&self.client, &current.channel, &version, PREVIEW.timeout, amounts)
+                .await
         };
         match preview.await {
             Ok(preview) => cairn_console::traffic::preview(&preview),
@@ -387,7 +388,7 @@ async fn unreleased(
     let previews = async {
         let mut all = Vec::new();
         for one in reviewed {
-            all.push(console.render_preview(&current, &one.version.version).await);
+            all.push(console.render_preview(&current, &one.version.version, false).await);
         }
         all
     };

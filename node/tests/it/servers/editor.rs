@@ -168,3 +168,28 @@ fn console_commits_and_publishes_what_the_plan_showed() {
     Request::new(&plain.origin, "GET /edit").header("cookie", &plain.cookie).returns(404);
     cli.fails(2, "console --port=0 --rules=missing", &["missing"]);
 }
+
+#[test]
+fn a_form_shows_who_gets_which_value_before_it_saves() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let file = rules(home.path(), "rules");
+    let console =
+        cairn().dir(home.path()).agent("unix:absent").spawn("console --port 0 --rules rules");
+    let browser = Browser::open(&console);
+    browser.fill(&format!("{PARAM}?override=new"), "value=1&zone=brazil").returns(303);
+    let saved = fs::read_to_string(&file).unwrap();
+    let form = "/edit/new/experiment?param=spawns";
+    let arms = "try=yes&name=trial&share=100&arm-1=a&weight-1=1&value-1=3&arm-2=b&weight-2=1";
+    contains(&browser.fill(form, arms).returns(200).text(), &["No values yet"]);
+    let page = browser.fill(form, &format!("{arms}&value-2=4")).returns(200).text();
+    contains(
+        &page,
+        &[
+            "in zone brazil in arm trial.b: </span><del>1</del> → <ins>4</ins>",
+            ">4.0x<",
+            "spawn.amount",
+        ],
+    );
+    assert_eq!(fs::read_to_string(&file).unwrap(), saved);
+}

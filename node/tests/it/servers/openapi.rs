@@ -56,7 +56,7 @@ fn every_route_and_response_is_documented() {
     let event = json!({"topic": "raid", "payload": {"up": true}, "key": {"scope": "raid", "n": 1}});
     let hunt = "/v1/channels/treasure_hunt/dev";
     let flags = json!({"context": kill["context"]}).to_string();
-    let preview = json!({"digest": digest, "timeout_ms": 10_000}).to_string();
+    let preview = json!({"digest": digest, "timeout_ms": 10_000, "amounts": true}).to_string();
     let mut covered = Vec::new();
     for (method, route, path, body, status) in [
         ("GET", "/v1/ruleset", "/v1/ruleset", "", 200),

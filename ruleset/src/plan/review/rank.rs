@@ -1,32 +1,25 @@
 //! Orders differences by their size, and chooses those that a view shows at once.
 
-use crate::plan::Detail;
+use crate::plan::model::{Aspect, Sense};
 
-/// The size of a change, the same for a doubling as for a halving. One from or to zero is the largest.
-pub(in crate::plan) fn factor(old: f64, new: f64) -> f64 {
-    let ratio = new / old;
-    if ratio > 0.0 { ratio.max(1.0 / ratio) } else { f64::INFINITY }
-}
-
-/// Sorts by the change of the number that begins each value, the largest first. Details that have no two
-/// numbers stay in front.
-pub(super) fn largest_first(details: &mut [Detail]) {
-    let size = |detail: &Detail| {
-        let number = |text: &Option<String>| text.as_ref()?.split(' ').next()?.parse::<f64>().ok();
-        let numbers = number(&detail.old).zip(number(&detail.new));
-        numbers.map_or(f64::INFINITY, |(old, new)| if old == new { 1.0 } else { factor(old, new) })
+/// Sorts weights and odds by their change, the largest first. Their cause stays in front.
+pub(super) fn largest_first(details: &mut [Aspect]) {
+    let size = |detail: &Aspect| match detail.sense {
+        Sense::Weight(factor) | Sense::Share { factor, .. } | Sense::Odds(factor) => factor,
+        Sense::OddsUnknown => 0.0,
+        _ => f64::INFINITY,
     };
     details.sort_by(|a, b| size(b).total_cmp(&size(a)));
 }
 
 /// Orders a loot table's edits so that the first `count` include changed, removed and added entries.
-pub(super) fn edits(details: Vec<Detail>, count: usize) -> Vec<Detail> {
+pub(super) fn edits(details: Vec<Aspect>, count: usize) -> Vec<Aspect> {
     let mut lists = vec![Vec::new(); 4];
     for one in details {
         let at = match (&one.old, &one.new) {
             (None, Some(_)) => 3,
             (Some(_), None) => 2,
-            _ => usize::from(!one.what.ends_with(": weight")),
+            _ => usize::from(!matches!(one.sense, Sense::Weight(_))),
         };
         lists[at].push(one);
     }

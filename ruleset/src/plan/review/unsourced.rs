@@ -1,18 +1,18 @@
 //! Says what changed rules and loot conditions do, when a version has no sources.
 //!
 //! Constants and simple comparisons are recovered from the code. For the rest, each version runs on the same
-//! generated inputs.
+//! generated inputs, to count how often it fires.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Reviewed;
 use super::sample::{self, Sample};
 use crate::contents::Contents;
 use crate::plan::compiled::{self, Budget};
 use crate::plan::loot::UNKNOWN_CONDITION;
+use crate::plan::model::{Aspect, Delta, Sense};
 use crate::plan::symbolic::words::{Term, WHEN};
 use crate::plan::symbolic::{Expressions, Place};
-use crate::plan::{Action, Change, Detail, Kind, Version, join_by_name};
+use crate::plan::{Action, Kind, Version, join_by_name};
 
 const MISSING: &str = "the source is missing: neither its revision nor HEAD compiles to this version, so parts (…) cannot be shown";
 
@@ -33,37 +33,37 @@ struct Subject {
     sides: [Option<Found>; 2],
 }
 
+/// `paying` names the rules whose amounts have changed.
 pub(super) fn describe(
-    changes: &mut Vec<Reviewed>,
+    changes: &mut Vec<Delta>,
+    paying: &BTreeSet<&str>,
     versions: &mut [Version<'_>; 2],
     at_ms: i64,
     mut budget: Budget,
 ) {
     let contents = [versions[0].contents, versions[1].contents];
     let listed = changes.len();
-    let rewritten =
-        changes.iter().filter(|one| one.change.kind == Kind::Fragment).flat_map(|one| {
-            let names = one.change.details.iter().filter_map(compiled::rewritten_rule);
-            names.map(|name| Change::new(Kind::Rule, name, Action::Changed, Vec::new()))
-        });
-    let rewritten: Vec<_> = rewritten.map(Reviewed::of).collect();
+    let rewritten = changes.iter().filter(|one| one.kind == Kind::Fragment).flat_map(|one| {
+        let names = one.details.iter().filter_map(Aspect::rewritten_rule);
+        names.map(|name| Delta::new(Kind::Rule, name, Action::Changed, Vec::new()))
+    });
+    let rewritten: Vec<_> = rewritten.collect();
     changes.extend(rewritten);
 
     let mut expressions = Expressions::new(contents[0], contents[1]);
     let mut subjects = subjects(changes, contents, &mut expressions);
     run_samples(&mut subjects, versions, (&expressions, at_ms), &mut budget);
     for subject in &subjects {
-        subject.write(&mut changes[subject.change].change);
+        subject.write(&mut changes[subject.change]);
     }
 
     // A rule stays listed under its fragment unless its words or its results differ.
-    let shown = |one: &Detail| one.old != one.new;
+    let shown = |one: &Aspect| one.old != one.new;
     let mut rewritten = changes.split_off(listed);
-    rewritten.retain(|one| one.change.details.iter().any(shown));
-    let names = BTreeSet::from_iter(rewritten.iter().map(|one| one.change.name.as_str()));
-    changes.retain_mut(|Reviewed { change, .. }| {
-        let is_moved =
-            |one: &Detail| compiled::rewritten_rule(one).is_some_and(|n| names.contains(n));
+    rewritten.retain(|one| one.details.iter().any(shown) || paying.contains(&*one.name));
+    let names = BTreeSet::from_iter(rewritten.iter().map(|one| one.name.as_str()));
+    changes.retain_mut(|change| {
+        let is_moved = |one: &Aspect| one.rewritten_rule().is_some_and(|n| names.contains(n));
         change.kind != Kind::Fragment || {
             change.details.retain(|one| !is_moved(one));
             !change.details.is_empty()
@@ -73,12 +73,12 @@ pub(super) fn describe(
 }
 
 fn subjects(
-    changes: &[Reviewed],
+    changes: &[Delta],
     contents: [&Contents; 2],
     expressions: &mut Expressions<'_>,
 ) -> Vec<Subject> {
     let (rules, mut all) = (contents.map(Contents::rules), Vec::new());
-    for (at, Reviewed { change, .. }) in changes.iter().enumerate() {
+    for (at, change) in changes.iter().enumerate() {
         let mut add = |entry: Option<&str>, table: Option<(&str, &str)>| {
             let mut sides = [0, 1].map(|side| {
                 let (fragment, place) = match table {
@@ -106,9 +106,12 @@ fn subjects(
 }
 
 /// Returns the entry of a detail that has a placeholder for its condition.
-fn unworded_entry(detail: &Detail) -> Option<&str> {
-    let mut values = [&detail.old, &detail.new].into_iter().flatten();
-    values.any(|text| text.ends_with(UNKNOWN_CONDITION)).then(|| detail.what.split(' ').next())?
+fn unworded_entry(detail: &Aspect) -> Option<&str> {
+    match &detail.sense {
+        Sense::Entry { name, lacks_condition: true }
+        | Sense::Condition { entry: name, lacks_condition: true } => Some(name),
+        _ => None,
+    }
 }
 
 fn entry_place(contents: &Contents, table: &str, entry: &str) -> Option<(usize, Place)> {
@@ -196,7 +199,7 @@ impl Subject {
         self.edits().iter().flat_map(|(_, terms)| terms).flatten().all(|term| term.is_whole)
     }
 
-    fn write(&self, change: &mut Change) {
+    fn write(&self, change: &mut Delta) {
         let edits = self.edits();
         let [old, new] = &self.sides;
         // Code that cannot be recovered must not read as an added or removed rule.
@@ -207,7 +210,7 @@ impl Subject {
         let text = |term: Option<&Term>| term.map(|term| term.text.clone());
         if let Some(entry) = &self.entry {
             let own = change.details.iter_mut().filter(|one| unworded_entry(one) == Some(entry));
-            for Detail { old, new, .. } in own {
+            for Aspect { old, new, .. } in own {
                 for (shown, term) in [old, new].into_iter().zip(edits[0].1) {
                     if let (Some(shown), Some(term)) = (shown, term) {
                         *shown = shown.replace(UNKNOWN_CONDITION, &term.text);
@@ -216,31 +219,23 @@ impl Subject {
             }
         } else {
             // The plan has the types of a new outcome's values, or says only that a condition changed.
-            let outcomes =
-                BTreeSet::from_iter(edits.iter().filter_map(|(l, _)| l.split(':').next()));
-            change.details.retain(|one| match (&one.old, &one.new) {
-                (None, None) => change.kind != Kind::Entry,
-                (Some(_), Some(_)) => true,
-                (old, new) => {
-                    let has_table = old.iter().chain(new).any(|text| text.starts_with("table = "));
-                    has_table || !outcomes.contains(&*one.what)
+            change.details.retain_mut(|one| match (&one.sense, &mut one.old, &mut one.new) {
+                (_, None, None) => change.kind != Kind::Entry,
+                (Sense::Outcome { table: Some(table) }, Some(text), None)
+                | (Sense::Outcome { table: Some(table) }, None, Some(text)) => {
+                    text.clone_from(table);
+                    true
                 }
-            });
-            for one in
-                change.details.iter_mut().filter(|one| one.old.is_none() || one.new.is_none())
-            {
-                for text in
-                    one.old.iter_mut().chain(&mut one.new).filter(|t| t.starts_with("table = "))
-                {
-                    text.truncate(text.find(',').unwrap_or(text.len()));
+                (Sense::Outcome { .. }, None, _) | (Sense::Outcome { .. }, _, None) => {
+                    let mut terms = edits.iter().flat_map(|(_, terms)| terms).flatten();
+                    !terms.any(|term| term.outcome.as_ref() == Some(&one.what))
                 }
-            }
-            let worded = edits.iter().map(|(label, [old, new])| Detail {
-                what: label.clone(),
-                old: text(*old),
-                new: text(*new),
+                _ => true,
             });
-            let at = usize::from(change.details.first().is_some_and(|one| one.what == "on"));
+            let worded =
+                edits.iter().map(|(label, [old, new])| Aspect::new(label, text(*old), text(*new)));
+            let at =
+                usize::from(change.details.first().is_some_and(|one| one.sense == Sense::Trigger));
             let (when, values): (Vec<_>, Vec<_>) =
                 worded.filter(|one| one.old != one.new).partition(|one| one.what == WHEN);
             change.details.splice(at..at, when);
@@ -251,34 +246,23 @@ impl Subject {
         }
     }
 
-    /// Says how often the rule fires and what it pays, in both versions.
-    fn measured(&self, kind: Kind) -> Vec<Detail> {
+    /// Says how often the rule fires, in both versions.
+    fn measured(&self, kind: Kind) -> Vec<Aspect> {
         let prefix = self.entry.as_ref().map_or(String::new(), |entry| format!("{entry}: "));
-        let note = |what: &str| Detail { what: format!("{prefix}{what}"), old: None, new: None };
+        let note = |what: &str| Aspect::note(format!("{prefix}{what}"));
         let mut details = vec![note(MISSING)];
         let samples = self.sides.each_ref().map(|side| side.as_ref()?.sample.as_ref());
         if let Some(reason) = samples.iter().flatten().find_map(|one| one.as_ref().err()) {
             details.push(note(&format!("it was not run on generated inputs: {reason}")));
             return details;
         }
-        let mut add = |what: String, read: &dyn Fn(&Sample) -> Option<String>| {
-            let [old, new] = samples.map(|one| read(one?.as_ref().ok()?));
-            match (old, new) {
-                (Some(old), Some(new)) if old != new => {
-                    details.push(Detail::changed(what, old, new))
-                }
-                (Some(same), Some(_)) => details.push(note(&format!("{what} {same}, as before"))),
-                (Some(old), None) => details.push(note(&format!("{what} {old} (before)"))),
-                (None, Some(new)) => details.push(note(&format!("{what} {new}"))),
-                (None, None) => {}
-            }
-        };
         let verb = if kind == Kind::Rule { "fires on" } else { "can drop on" };
-        add(verb.to_owned(), &|sample| Some(sample.rate()));
-        let terms = self.sides.iter().flatten().flat_map(|found| &found.terms);
-        for label in BTreeSet::from_iter(terms.map(|term| &term.label)) {
-            add(format!("{label} is"), &|sample| sample.value(label));
-        }
+        details.extend(match samples.map(|one| Some(one?.as_ref().ok()?.rate())) {
+            [Some(old), Some(new)] if old != new => Some(Aspect::changed(verb, old, new)),
+            [Some(same), Some(_)] => Some(note(&format!("{verb} {same}, as before"))),
+            [Some(old), None] => Some(note(&format!("{verb} {old} (before)"))),
+            [None, new] => new.map(|new| note(&format!("{verb} {new}"))),
+        });
         details
     }
 }

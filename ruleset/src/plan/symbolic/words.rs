@@ -1,6 +1,7 @@
 //! Words the simplest recovered expressions: constants, inputs, their comparisons, and `chance`.
 //!
-//! Arithmetic is left out, because the compiler has scaled and folded it beyond recognition.
+//! Of arithmetic, only sums and products of whole numbers are worded. The compiler has scaled and folded the rest beyond
+//! recognition.
 
 use super::{Expressions, Id, Node, Place};
 use crate::contents::Contents;
@@ -17,14 +18,16 @@ pub(in crate::plan) const WHEN: &str = "when";
 /// Maximum number of logical operators and operands in one expression. Further ones are [`UNKNOWN`].
 const PARTS_MAX: usize = 48;
 
-const I32_EQZ: u8 = 0x45;
+pub(super) const I32_EQZ: u8 = 0x45;
 const I64_LT_S: u8 = 0x53;
-const I32_AND: u8 = 0x71;
-const I32_OR: u8 = 0x72;
+pub(super) const I32_AND: u8 = 0x71;
+pub(super) const I32_OR: u8 = 0x72;
+const I64_ADD: u8 = 0x7c;
+const I64_SUB: u8 = 0x7d;
 const I64_MUL: u8 = 0x7e;
 const I64_SHR_U: u8 = 0x88;
-const I32_WRAP: u8 = 0xa7;
-const I64_EXTEND: u8 = 0xad;
+pub(super) const I32_WRAP: u8 = 0xa7;
+pub(super) const I64_EXTEND: u8 = 0xad;
 const COMPARISONS: [(u8, &str); 6] =
     [(0x51, "=="), (0x52, "!="), (I64_LT_S, "<"), (0x55, ">"), (0x57, "<="), (0x59, ">=")];
 
@@ -32,6 +35,8 @@ const COMPARISONS: [(u8, &str); 6] =
 pub(in crate::plan) struct Term {
     /// [`WHEN`], or `emit gift: coins`.
     pub(in crate::plan) label: String,
+    /// The label of a value's outcome: `emit gift`.
+    pub(in crate::plan) outcome: Option<String>,
     /// Equal in two versions if the term means the same.
     pub(in crate::plan) id: Id,
     pub(in crate::plan) text: String,
@@ -54,16 +59,24 @@ impl Expressions<'_> {
             all.extend(self.fragments.get(&(side, fragment))?.as_ref()?.values.get(rule)?.clone());
         }
         let on = contents.fragments.get(fragment)?.meta.on;
-        let terms = all.into_iter().map(|(label, id, ty)| {
+        let mut outcomes = vec![None];
+        if let Place::Rule(rule) = place {
+            let meta = contents.fragments[fragment].meta.rules.get(rule)?;
+            let labeled =
+                crate::plan::compiled::labels(meta).into_iter().zip(crate::amounts::fields(meta));
+            outcomes.extend(labeled.flat_map(|(label, fields)| vec![Some(label); fields.len()]));
+        }
+        let terms = all.into_iter().zip(outcomes).map(|((label, id, ty), outcome)| {
             let mut words = Words { all: self, contents, on, parts: PARTS_MAX, is_whole: true };
             let text = match (ty, words.all.node(id)) {
                 (_, Node::Const(1)) if label == WHEN => "always".to_owned(),
                 (_, Node::Const(0)) if label == WHEN => "never".to_owned(),
                 (Type::Bool, _) => words.logic(id, I32_OR),
+                (Type::Int, _) => words.arithmetic(id, false).unwrap_or_else(|| words.unknown()),
                 _ => words.operand(id, ty).unwrap_or_else(|| words.unknown()),
             };
             let is_whole = words.is_whole;
-            Term { label, id: self.typed(id, ty, side, 0), text, is_whole }
+            Term { label, outcome, id: self.typed(id, ty, side, 0), text, is_whole }
         });
         Some(terms.collect())
     }
@@ -112,6 +125,24 @@ impl Words<'_> {
             _ => self.operand(id, Type::Bool),
         };
         text.unwrap_or_else(|| self.unknown())
+    }
+
+    /// Words a whole number. A sum that `is_bound` to an operator gets parentheses.
+    fn arithmetic(&mut self, id: Id, is_bound: bool) -> Option<String> {
+        self.parts = self.parts.checked_sub(1)?;
+        let Node::Apply(op @ (I64_ADD | I64_SUB | I64_MUL), [Some(left), Some(right), _]) =
+            *self.all.node(id)
+        else {
+            return self.operand(id, Type::Int);
+        };
+        let (left, right) =
+            (self.arithmetic(left, op == I64_MUL)?, self.arithmetic(right, op != I64_ADD)?);
+        let sign = if op == I64_ADD { '+' } else { '-' };
+        Some(match op {
+            I64_MUL => format!("{left} * {right}"),
+            _ if is_bound => format!("({left} {sign} {right})"),
+            _ => format!("{left} {sign} {right}"),
+        })
     }
 
     fn comparison(&self, op: u8, left: Id, right: Id) -> Option<String> {

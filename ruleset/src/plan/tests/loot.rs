@@ -168,5 +168,5 @@ fn odds_that_exceed_the_budget_are_given_for_the_long_run() {
     let budget = crate::plan::odds::QUICK_STEPS_MAX + 1;
     let found = crate::plan::odds::changes(&old, &new, &["t".to_owned()].into(), budget);
     let expected = Detail::changed("five per roll in the long run", "1.435 %", "1.57 %");
-    assert_eq!(found["t"][0], expected);
+    assert_eq!(found["t"][0].clone().into_detail(), expected);
 }

@@ -126,3 +126,58 @@ rule "loot""#;
     cli.exits(exit::USAGE, "preview 9.0.0").await?;
     cluster.assert_live(PROD, "1.0.0").await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn preview_names_the_timer_that_doubles_a_mistyped_number() -> Result<()> {
+    const WAVE: &str = r#"
+param "each" {
+  type    = int(0, 20)
+  default = 3
+}
+timer "rush_hour" {
+  cron     = "0 19 29 2 *"
+  zone     = "Europe/Paris"
+  duration = "1m"
+}
+rule "wave" {
+  on = open
+  emit "spawn" { monsters = trigger.level * param.each * (active(rush_hour) ? 2 : 1) }
+}
+rule "loot""#;
+    let _slot = slot::take();
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    for (version, each) in [("2.0.0", "= 3"), ("3.0.0", "= 13")] {
+        publish(&cluster, version, &[("rule \"loot\"", WAVE), ("= 3", each)]).await?;
+    }
+    cluster.release(PROD, "2.0.0").await?;
+    let mut games = [Game::connect(&cluster, 0)?, Game::connect(&cluster, 1)?];
+    for (agent, seeds) in [(0, 0..10), (1, 10..40)] {
+        games[agent].await_version("2.0.0").await?;
+        games[agent].play(seeds.clone());
+        await_evaluations(&cluster, agent, seeds.end - seeds.start).await?;
+    }
+    await_users(&cluster, 2).await?;
+
+    let cli = cluster.cli(0)?;
+    let preview = cli.json("preview 3.0.0").await?;
+    let [rush, now] = items(&preview["amounts"]["changes"]) else { anyhow::bail!("{preview}") };
+    let levels = (0..40).filter_map(|seed| request(seed)["context"]["level"].as_f64());
+    let (sum, max) = (levels.clone().sum::<f64>(), levels.fold(0.0, f64::max));
+    for (spread, each) in
+        [(&now["live"], 3.0), (&now["candidate"], 13.0), (&rush["candidate"], 26.0)]
+    {
+        let is_mean = |mean: f64| (mean - sum / 40.0 * each).abs() < 1e-6;
+        ensure!(
+            spread["mean"].as_f64().is_some_and(is_mean) && spread["max"] == max * each,
+            "{preview}"
+        );
+    }
+    let limited = "preview 3.0.0 --max-value-change 3x";
+    let output = cli.exits(exit::FINDINGS, limited).await?;
+    assert_contains(
+        &output,
+        &["! wave.monsters", "during rush_hour, next at 20", "-02-29 19:00 CET"],
+    )?;
+    cli.ok(&format!("{limited} --allow-value-change wave.monsters")).await?;
+    cli.ok("preview 3.0.0 --max-value-change 5x").await.map(drop)
+}

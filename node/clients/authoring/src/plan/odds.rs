@@ -16,15 +16,14 @@ pub(super) struct Check {
     pub(super) odds_over_limit: Vec<OddsChange>,
     items_added: BTreeMap<String, Vec<String>>,
     items_removed: BTreeMap<String, Vec<String>>,
-    not_examined: Vec<String>,
 }
 
 impl Check {
     pub(super) fn new(
         [old, new]: [&Version; 2],
         comparison: &Comparison<'_>,
-        at_ms: i64,
-        max: Factor,
+        (at_ms, max): (i64, Factor),
+        not_examined: &mut Vec<String>,
     ) -> Check {
         let tables = Odds::of_tables(&old.contents, &new.contents, comparison.plan());
         let rules = of_rules([old, new], at_ms);
@@ -40,22 +39,18 @@ impl Check {
         over.extend(
             rules.changes.into_iter().filter(|one| is_over(one) && items.insert(one.item.clone())),
         );
+        not_examined.extend(
+            [tables.not_examined, rules.not_examined, close, outside_rules(comparison)].concat(),
+        );
         Check {
             max,
             odds_over_limit: over,
             items_added: tables.added,
             items_removed: tables.removed,
-            not_examined: [
-                tables.not_examined,
-                rules.not_examined,
-                close,
-                outside_rules(comparison),
-            ]
-            .concat(),
         }
     }
 
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn item_lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (verb, tables) in [("new in", &self.items_added), ("removed from", &self.items_removed)]
         {
@@ -65,10 +60,13 @@ impl Check {
                 }),
             );
         }
-        lines.extend(self.not_examined.iter().map(|effect| format!("not examined: {effect}")));
-        let over = self.odds_over_limit.iter().map(line);
-        lines.extend(over.map(|line| format!("over the limit of {}: {line}", self.max)));
         lines
+    }
+
+    pub(super) fn findings(&self) -> impl Iterator<Item = String> {
+        self.odds_over_limit
+            .iter()
+            .map(|one| format!("over the limit of {}: {}", self.max, line(one)))
     }
 }
 

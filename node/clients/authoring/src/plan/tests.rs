@@ -41,8 +41,6 @@ const EDITS: [(&str, &str); 11] = [
     ("apology", "trigger.took >= \"3m\" && !(trigger.level == 7)"),
     ("items[9999].price", "30 → 3000"),
 ];
-/// What stands for the one edit that has no words without its source.
-const SAMPLED: &str = "points is 2 to 200, 10";
 
 /// Returns the version with its sources, and as it is published. `noise` changes 200 other prices, and the
 /// weights (1) or the names (2) of 40 other entries.
@@ -114,7 +112,6 @@ proptest! {
         let [old_at, new_at] = lacks_sources.map(usize::from);
         for view in views(&old[old_at], &new[new_at]) {
             for ((name, value), is_edited) in EDITS.into_iter().zip(edits) {
-                let value = if name == "scale" && lacks_sources[1] { SAMPLED } else { value };
                 let is_shown = view.split_once(name).is_some_and(|(_, rest)| rest.contains(value));
                 prop_assert_eq!(is_shown, is_edited, "{} {} in\n{}", name, value, view);
             }
@@ -144,7 +141,7 @@ fn the_edit_is_followed_by_its_largest_consequence() {
 fn a_rule_without_words_is_run_on_generated_inputs() {
     let rule = r#"rule "a" {;on = kill;when = trigger.zone == "crypt" && trigger.level % <50|2> == 0;emit "x" { n = 5 };}"#;
     let text = plan(rule, [false; 2]);
-    contains(&text, &["the source is missing", "emit x: n is 5, as before"]);
+    contains(&text, &["the source is missing", "a.n: 5, as before"]);
     let rates = text.split("fires on ").nth(1).unwrap().split("→ ");
     let rates = rates.take(2).map(|rate| rate.split(' ').next().unwrap().parse::<f64>().unwrap());
     let [old, new] = rates.collect::<Vec<_>>()[..] else { panic!("{text}") };
@@ -152,7 +149,7 @@ fn a_rule_without_words_is_run_on_generated_inputs() {
     assert!(!plan(rule, [true; 2]).contains("missing"));
 
     let added = r#"<|rule "a" {;on = kill;when = trigger.level == 1 && bucket(1000000) GE 5;emit "x" { n = pick(3) };}>"#;
-    contains(&plan(added, [false; 2]), &["when trigger.level == 1 && …", "emit x: n is "]);
+    contains(&plan(added, [false; 2]), &["when trigger.level == 1 && …", "(at most 2)"]);
     contains(&plan(added, [false, true]), &["bucket(1000000) >= 5", "emit x: n pick(3)"]);
 }
 
@@ -176,7 +173,8 @@ fn times_appear_as_they_were_entered() {
     contains(&plan(param, [false, true]), &["2 from 2098-01-08T18:00:00+01:00"]);
     contains(&plan(param, [false; 2]), &["2 from 2098-01-08T17:00:00Z"]);
     let edited = param.replace("<|", "").replace("2;}>", "<2|3>;}");
-    assert_eq!(plan(&edited, [false, true]).matches("T18:00:00+01:00").count(), 2);
+    // Both sides of the edit, and the value that players get.
+    assert_eq!(plan(&edited, [false, true]).matches("T18:00:00+01:00").count(), 3);
 }
 
 #[test]
@@ -201,4 +199,17 @@ fn a_new_timer_comes_before_those_that_it_moves() {
     let text = plan(r#"<|timer "z" { every = "1h" }>;timer "a" { every = "2h" }"#, [true; 2]);
     assert!(text.starts_with("+ timer z\n"), "{text}");
     contains(&text, &["~ timer a\n    ! breaking"]);
+}
+
+#[test]
+fn a_long_list_shows_its_largest_change_first_and_the_page_has_all_of_it() {
+    let list = |step: usize| Vec::from_iter((10..70).map(|at| (at * step).to_string())).join(", ");
+    let (old, new) = (list(10), list(11).replace("715,", "715000,"));
+    let head = RULES.lines().take(3).collect::<Vec<_>>().join("\n");
+    let rules = format!("{head};param \"ladder\" {{;type = list(int);default = [<{old}|{new}>];}}");
+    let [[old, _], [new, _]] = [false, true].map(|is_edited| versions(&rules, &[is_edited], 0));
+    let [text, visible] = views(&old, &new);
+    assert_eq!(text.lines().nth(1), Some("      item 56: 650 → 715000"), "{text}");
+    contains(&visible, &["item 56: 650 → 715000 1100.0x"]);
+    contains(&whole_markup(&old, &new, "").unwrap().into_string(), &["737, 748, 759]"]);
 }

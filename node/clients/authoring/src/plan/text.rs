@@ -2,13 +2,17 @@
 
 use std::io::{self, Write};
 
-use cairn_ruleset::plan::review::{EDITS_SHOWN, Review, Reviewed};
+use cairn_ruleset::plan::review::{EDITS_SHOWN, Line, Review, Reviewed};
 use cairn_ruleset::plan::{Action, ContentChange, Decision, Detail, Extent};
 use cairn_types::text::sanitize;
 
 /// Display limits without `--full`: changes of each sort, and the consequences of one change.
 const CHANGE_COUNT_SHOWN: usize = 50;
 const EFFECT_COUNT_SHOWN: usize = 12;
+const INDENT: usize = 4;
+
+/// The action that a detail with one value stands for, the separator after its name, and its indentation.
+type Style<'a> = (Action, &'a str, usize);
 
 pub(super) struct Text<'a, W> {
     pub(super) out: W,
@@ -27,6 +31,9 @@ impl<W: Write> Text<'_, W> {
         content.take(shown).try_for_each(|change| self.content(change))?;
         self.more("", more)?;
         self.changes(&review.affected)?;
+        for gap in &review.gaps {
+            writeln!(self.out, "not compared: {}", sanitize(gap))?;
+        }
         let gap = if comparison.is_empty() { "" } else { "\n" };
         writeln!(self.out, "{gap}{}", comparison.summary())
     }
@@ -37,16 +44,24 @@ impl<W: Write> Text<'_, W> {
         self.more("", all.len().saturating_sub(shown))
     }
 
-    fn change(&mut self, Reviewed { change, effects }: &Reviewed) -> io::Result<()> {
+    fn change(
+        &mut self,
+        Reviewed { change, edits, effects, values, amounts }: &Reviewed,
+    ) -> io::Result<()> {
         let (kind, name) = change.title();
         self.head(change.action, kind, name)?;
         let mut more = 0;
-        for (details, brief) in [(&change.details, EDITS_SHOWN), (effects, EFFECT_COUNT_SHOWN)] {
-            let shown = self.limit(brief);
-            for detail in details.iter().take(shown) {
-                self.detail(&self.extent.detail(detail), change.action, "")?;
+        for (lines, brief) in [(edits, EDITS_SHOWN), (effects, EFFECT_COUNT_SHOWN)] {
+            more += self.lines(lines, brief, (change.action, "", INDENT))?;
+        }
+        for (heading, lines, brief) in [
+            ("players get", values, EDITS_SHOWN),
+            ("pays on generated inputs", amounts, usize::MAX),
+        ] {
+            if !lines.is_empty() {
+                write!(self.out, "\n{}{heading}:", " ".repeat(INDENT))?;
+                more += self.lines(lines, brief, (Action::Added, ":", INDENT + 2))?;
             }
-            more += details.len().saturating_sub(shown);
         }
         writeln!(self.out)?;
         self.more("    ", more)?;
@@ -70,13 +85,13 @@ impl<W: Write> Text<'_, W> {
         self.head(change.action, change.kind.word(), change.name)?;
         write!(self.out, ": {}", change.totals)?;
         // The whole of a large table is streamed, in the order of its keys.
-        let details: Box<dyn Iterator<Item = Detail>> = match self.extent {
-            Extent::Full => Box::new(change.details()),
-            _ => Box::new(change.excerpt(0).details.into_iter().flatten()),
-        };
-        for detail in details {
-            self.detail(&detail, change.action, ":")?;
-        }
+        let style = (change.action, ":", INDENT);
+        let more = match self.extent {
+            Extent::Full => {
+                change.details().try_for_each(|one| self.detail(&one, style)).map(|()| 0)
+            }
+            _ => self.lines(&change.excerpt(0).details[0], usize::MAX, style),
+        }?;
         writeln!(self.out)?;
         for line in change.diff() {
             let escaped = line.split('\t').map(sanitize).collect::<Vec<_>>().join("\t");
@@ -89,7 +104,7 @@ impl<W: Write> Text<'_, W> {
             // Markdown code block or be read as a command by a CI runner.
             writeln!(self.out, "    | {line}")?;
         }
-        self.more("    ", change.omitted())?;
+        self.more("    ", more + change.omitted())?;
         self.breaks(change.breaks)
     }
 
@@ -103,10 +118,21 @@ impl<W: Write> Text<'_, W> {
         write!(self.out, "{sign} {kind} {}", sanitize(name))
     }
 
+    /// Writes the first lines with their items, and returns the number that it has left out.
+    fn lines(&mut self, lines: &[Line], brief: usize, style: Style<'_>) -> io::Result<usize> {
+        let mut more = lines.len().saturating_sub(self.limit(brief));
+        for line in lines.iter().take(self.limit(brief)) {
+            self.detail(&self.extent.detail(&line.detail), style)?;
+            more +=
+                self.lines(&line.items, Line::ITEMS_SHOWN, (Action::Changed, ":", style.2 + 2))?;
+        }
+        Ok(more)
+    }
+
     /// Writes a detail on a new line, or on the change's line if the detail has no name.
-    fn detail(&mut self, detail: &Detail, action: Action, colon: &str) -> io::Result<()> {
+    fn detail(&mut self, detail: &Detail, (action, colon, indent): Style<'_>) -> io::Result<()> {
         if !detail.what.is_empty() {
-            write!(self.out, "\n    {}", sanitize(&detail.what))?;
+            write!(self.out, "\n{}{}", " ".repeat(indent), sanitize(&detail.what))?;
         }
         match (detail.old.as_deref().map(sanitize), detail.new.as_deref().map(sanitize), action) {
             (Some(old), Some(new), _) => write!(self.out, "{colon} {old} → {new}"),

@@ -77,6 +77,27 @@ function showOdds() {
 showOdds();
 addEventListener("input", showOdds);
 
+// Shows who gets which value while the user types. The button does the same without this script.
+const effect = document.getElementById("effect");
+const form = effect?.closest("form");
+let [isAsking, isOutdated] = [false, false];
+async function showEffect() {
+  isOutdated = true;
+  if (!effect || !form || isAsking) return;
+  isAsking = true;
+  // One request at a time, because each compiles the rules.
+  while (isOutdated) {
+    isOutdated = false;
+    const body = new URLSearchParams({ try: "yes" });
+    new FormData(form).forEach((value, name) => typeof value === "string" && body.append(name, value));
+    const page = await fetch(location.href, { method: "POST", body }).then((response) => response.text(), () => "");
+    const shown = new DOMParser().parseFromString(page, "text/html").getElementById("effect");
+    effect.replaceChildren(...(shown?.childNodes ?? []));
+  }
+  isAsking = false;
+}
+form?.addEventListener("input", () => void showEffect());
+
 // Checks take a moment, and a second submission would be refused as out of date.
 addEventListener("submit", (event) => {
   if (document.body.ariaBusy) event.preventDefault();

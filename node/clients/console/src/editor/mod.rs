@@ -29,5 +29,5 @@ pub use removal::Removal;
 pub use saves::{Rewrite, Save, Saves};
 pub use value::instant_ms;
 
-/// Proposes the browser's time zone, adds date pickers, and updates odds while the user types.
+/// Proposes the browser's time zone, adds date pickers, and updates odds and values while the user types.
 pub const SCRIPT: &str = include_str!("editor.js");

@@ -112,6 +112,17 @@ pub fn form(
     typed: &Fields,
     error: Option<&Failure>,
 ) -> String {
+    form_with((form, context), token, typed, error, &html! {})
+}
+
+/// Like [`form`], with the `effect` that saving would have.
+pub fn form_with(
+    (form, context): (&Form<'_>, &Context),
+    token: &str,
+    typed: &Fields,
+    error: Option<&Failure>,
+    effect: &Markup,
+) -> String {
     let notes = context.notes(form, typed);
     let (filled, others) =
         (Filled { typed, notes: &notes }, notes.iter().filter(|one| one.input.is_none()));
@@ -179,8 +190,12 @@ pub fn form(
             } @else {
                 (override_fields(form, filled))
             }
+            @let has_effect = ["param", "audience", "experiment"].contains(&block.raw.kind)
+                && !matches!(form.part, Part::NewTimer { .. });
+            @if has_effect { div id="effect" aria-live="polite" { (effect) } }
             p class="buttons" {
                 button class="main" { "Save" }
+                @if has_effect { button id="try" name="try" value="yes" { "Show who gets what" } }
                 a class="button" href=(back) { "Cancel" }
                 @if let Part::Override(_) = form.part { button name="remove" value="yes" formnovalidate { "Remove this override" } }
             }

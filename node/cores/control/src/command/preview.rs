@@ -16,6 +16,8 @@ pub struct Thresholds {
     pub max_refused: Option<Share>,
     /// Maximum change in an item's drop rate.
     pub max_odds_change: Option<Factor>,
+    /// Whether amounts have a limit. The caller applies it.
+    pub needs_amounts: bool,
 }
 
 impl Thresholds {
@@ -27,6 +29,13 @@ impl Thresholds {
         let (answered, missing) = (coverage.answered, coverage.missing.len());
         if missing > answered && *self != Thresholds::default() {
             found.push(format!("too few nodes answered: {answered} of {}", answered + missing));
+        }
+        let compared = preview.amounts.as_ref().map_or(0, |amounts| amounts.coverage.answered);
+        if self.needs_amounts && answered >= missing && 2 * compared < answered + missing {
+            found.push(format!(
+                "too few nodes compared the amounts, which needs release 0.11: {compared} of {}",
+                answered + missing
+            ));
         }
         found.extend((inputs < min).then(|| format!("too few inputs: {inputs}, minimum {min}")));
         for (count, max, label) in [
@@ -81,8 +90,14 @@ mod tests {
         let findings = |min_inputs, share: &str, factor: &str| {
             let (share, max_odds_change) = (share.parse().ok(), factor.parse().ok());
             let (min_inputs, max_refused) = (Some(min_inputs), share.or(Some(Share(FULL_SHARE))));
-            Thresholds { min_inputs, max_differing: share, max_refused, max_odds_change }
-                .findings(&preview, &["new".to_owned()].into())
+            Thresholds {
+                min_inputs,
+                max_differing: share,
+                max_refused,
+                max_odds_change,
+                needs_amounts: false,
+            }
+            .findings(&preview, &["new".to_owned()].into())
         };
         assert!(findings(200, "50%", "48x").is_empty() && findings(1, "", "").is_empty());
         let expected = [
@@ -105,5 +120,21 @@ mod tests {
         };
         assert!(findings(2, Some(Share(0))).is_empty() && findings(3, None).is_empty());
         assert_eq!(findings(3, Some(Share(0))), ["too few nodes answered: 2 of 5"]);
+    }
+
+    #[test]
+    fn a_limit_on_amounts_fails_without_them() {
+        let findings = |compared: Option<usize>| {
+            let mut preview = Preview::default();
+            preview.totals.triggers.entry("chest".to_owned()).or_default().inputs = 100;
+            preview.coverage.answered = 4;
+            compared.into_iter().for_each(|count| {
+                preview.amounts.get_or_insert_default().coverage.answered = count
+            });
+            Thresholds { needs_amounts: true, ..Thresholds::default() }
+                .findings(&preview, &BTreeSet::new())
+                .len()
+        };
+        assert_eq!([None, Some(1), Some(2)].map(findings), [1, 1, 0]);
     }
 }

@@ -1,14 +1,14 @@
 //! Surveys: scatter-gather queries about the games on other nodes.
 //!
 //! The requesting node dials each of its [`Respondents`] directly, so a survey costs the same in a fleet of any
-//! size. Requests and replies are postcard, and their variants are append-only. Replies hold totals, never
-//! inputs.
+//! size. Requests and replies are postcard, and their variants are append-only. Replies hold totals and
+//! maxima, never inputs.
 
 use std::collections::BTreeMap;
 
 use cairn_gossip::{Address, NodeId, Peer};
 use cairn_merkle::Digest;
-use cairn_types::preview::{Pair, Totals};
+use cairn_types::preview::{Amounts, Pair, Totals};
 use cairn_types::traffic::{Coverage, Missing, VersionTraffic, total};
 use serde::{Deserialize, Serialize};
 
@@ -34,14 +34,17 @@ pub enum Topic {
     Traffic,
     /// The results of this candidate on the node's sample of inputs.
     Preview(Digest),
+    /// The amounts of this candidate on those inputs.
+    Amounts(Digest),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Reply {
     /// The reason why the node has no result.
     Failed(String),
     Traffic(Box<VersionTraffic>),
     Preview(Totals),
+    Amounts(Amounts),
 }
 
 impl SurveyRequest {
@@ -84,6 +87,15 @@ impl Reply {
                 halve(&mut counts.fires, |count| *count);
                 halve(&mut counts.drops, total);
                 weights.retain(|table, _| counts.drops.contains_key(table));
+            }
+            Reply::Amounts(Amounts { changes, truncated }) => {
+                // At first only situations that add nothing on this node are left out.
+                let count = changes.len();
+                *changes = cairn_bundle::amounts::notable(std::mem::take(changes));
+                if changes.len() == count {
+                    changes.truncate(count / 2);
+                    *truncated = true;
+                }
             }
             Reply::Preview(totals) => {
                 totals.truncated = true;
@@ -214,7 +226,7 @@ mod tests {
         };
         let bytes = [&b"\x03a/b\x09\x01"[..], &[7; 32]].concat();
         assert_eq!((request.encode(), SurveyRequest::decode(&bytes)), (bytes, Ok(request)));
-        assert!(SurveyRequest::decode(b"\x03a/b\x09\x02").is_err());
+        assert!(SurveyRequest::decode(b"\x03a/b\x09\x03").is_err());
 
         let mut traffic = VersionTraffic { version: "1".into(), nodes: 1, ..Default::default() };
         traffic.counts.errors.insert("t".into(), 4);
@@ -230,6 +242,35 @@ mod tests {
         ] {
             assert_eq!((Reply::decode(&bytes), reply.clone().encode()), (reply, bytes));
         }
+    }
+
+    #[test]
+    fn the_amounts_keep_their_encoding_and_their_largest_changes() {
+        let request = SurveyRequest {
+            channel: "a/b".into(),
+            timeout_ms: 9,
+            topic: Topic::Amounts(Digest([7; 32])),
+        };
+        assert_eq!(request.encode(), [&b"\x03a/b\x09\x02"[..], &[7; 32]].concat());
+        let numbers = [1.0_f64, 2.0, 3.0, 4.0].map(f64::to_le_bytes).concat();
+        let bytes = [&b"\x03\x01\x03r.f\x01w\x01n\x00\x01\x09\x05"[..], &numbers, b"\x00"].concat();
+        let Reply::Amounts(mut amounts) = Reply::decode(&bytes) else { panic!("no amounts") };
+        let one = amounts.changes[0].clone();
+        assert_eq!(
+            (one.to_string(), one.inputs),
+            ("r.f 1 (at most 2) → 3 (at most 4) w, next at n".to_owned(), 9)
+        );
+        assert_eq!(Reply::Amounts(amounts.clone()).encode(), bytes);
+
+        for number in 5..5_000 {
+            let mut other = one.clone();
+            (other.name, other.candidate.max) = (number.to_string(), number.into());
+            amounts.changes.push(other);
+        }
+        let Reply::Amounts(cut) = Reply::decode(&Reply::Amounts(amounts).encode()) else {
+            panic!("no amounts")
+        };
+        assert!(cut.truncated && cut.changes[0].name == "4999");
     }
 
     #[test]

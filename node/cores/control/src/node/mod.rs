@@ -379,7 +379,7 @@ impl Control {
     /// baseline.
     pub fn respondents(&mut self, core: &Agent, request: &SurveyRequest) -> Respondents {
         self.fleet.refresh(core.replica());
-        let is_preview = matches!(request.topic, Topic::Preview(_));
+        let is_preview = request.topic != Topic::Traffic;
         let staged = core
             .replica()
             .directive(&request.channel)

@@ -92,7 +92,7 @@ pub struct Outcome<'a> {
 /// The state that the requests of one batch on one version share.
 #[derive(Default)]
 pub(super) struct Scratch {
-    outcome: cairn_sdk::Outcome,
+    pub(super) outcome: cairn_sdk::Outcome,
     /// The last request's context. It also caches which timers are active.
     context: Option<(On, Context)>,
     hints: Hints,

@@ -6,6 +6,7 @@
 
 #[cfg(unix)]
 mod activation;
+mod amounts;
 mod connections;
 mod error;
 mod evaluate;

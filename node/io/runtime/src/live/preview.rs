@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::evaluate::Scratch;
 use cairn_sdk::report::{Field, Input};
-use cairn_types::preview::{Pair, Totals, TriggerTotals};
+use cairn_types::preview::{Amounts, Pair, Totals, TriggerTotals};
 use cairn_types::traffic::add;
 
 use super::{EvalError, EvalRequest, Evaluated, InputValue, Live, Location};
@@ -28,6 +28,19 @@ impl Live {
     /// # Errors
     /// If a sandbox cannot be created, or the candidate belongs to another rule set.
     pub fn preview(&self, candidate: &Staged) -> Result<Totals, String> {
+        self.replay(candidate, compare)
+    }
+
+    /// Like [`Live::preview`], for the amounts that rules emit.
+    pub fn preview_amounts(&self, candidate: &Staged) -> Result<Amounts, String> {
+        self.replay(candidate, super::amounts::compare)
+    }
+
+    fn replay<T>(
+        &self,
+        candidate: &Staged,
+        compare: impl FnOnce(&Live, &Live, &[Arc<[u8]>]) -> cairn_sdk::Result<T>,
+    ) -> Result<T, String> {
         if candidate.loaded.version().ruleset != self.ruleset() {
             return Err("the version belongs to another rule set".to_owned());
         }
@@ -68,7 +81,7 @@ fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Re
     })?
 }
 
-fn request(input: Input) -> EvalRequest {
+pub(super) fn request(input: Input) -> EvalRequest {
     let fields = input.fields.into_iter().map(|(name, value)| match value {
         Field::Bool(value) => (name, InputValue::Bool(value)),
         Field::Number(text) => (name, InputValue::Number(text)),

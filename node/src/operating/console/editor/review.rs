@@ -13,8 +13,8 @@ use cairn_authoring::{build, compile, local, plan};
 use cairn_client::compare::Downloads;
 use cairn_client::{channel, directive, escape, keys};
 use cairn_console::arguments::Fields;
-use cairn_console::editor::pages;
-use cairn_ruleset::lang::Options;
+use cairn_console::editor::{Rewrite, pages};
+use cairn_ruleset::lang::{Options, Source};
 use cairn_ruleset::trust::Role;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -72,6 +72,14 @@ struct Baseline {
 }
 
 impl Editor {
+    /// Renders the review of an edit that has not been saved.
+    pub(super) fn effect(&self, sources: &[Source], files: &[Rewrite]) -> Result<Markup, Failure> {
+        let (old, new) = (self.compile(sources)?, self.compile(&Rewrite::apply(files, sources))?);
+        Ok(
+            html! { h2 { "If you save this" } (plan::quick_markup(&old, &new, "cairn plan --full")?) },
+        )
+    }
+
     fn publish_token(&self, draft: &Draft) -> String {
         self.session.derive_token(&["publish", &draft.digest.to_string()])
     }

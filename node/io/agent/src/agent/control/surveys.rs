@@ -23,7 +23,7 @@ const OPEN_MAX: usize = 16;
 const PREVIEWS_MAX: usize = 4;
 /// Maximum survey timeout. It is below the idle timeout of links.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(45);
-/// Cooldown after a preview, as a multiple of its duration. This limits previews to a fifth of one core.
+/// Cooldown after a preview, as a multiple of its duration. This limits each of the two kinds to a fifth of one core.
 const COOLDOWN_FACTOR: u32 = 4;
 
 /// This node's open surveys, and the previews that it has yet to run.
@@ -35,14 +35,22 @@ pub(crate) struct Surveys {
     previews: VecDeque<QueuedPreview>,
     /// The candidates that the replica was last asked to fetch.
     prefetched: Vec<Digest>,
-    /// Earliest start of the next preview; `None` while a preview is running.
-    cooldown_end: Option<Time>,
+    running: Option<Kind>,
+    /// The earliest start of the next preview of each kind. Amounts must not delay the totals of the next preview.
+    cooldown_ends: [Time; 2],
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Totals,
+    Amounts,
 }
 
 struct QueuedPreview {
     requester: Requester,
     channel: String,
     candidate: Digest,
+    kind: Kind,
     /// Slightly before the requester's timeout, so that the failure reason still reaches it.
     deadline: Time,
 }
@@ -56,7 +64,8 @@ impl Surveys {
             next_id: 0,
             previews: VecDeque::new(),
             prefetched: Vec::new(),
-            cooldown_end: Some(Time::ZERO),
+            running: None,
+            cooldown_ends: [Time::ZERO; 2],
         }
     }
 
@@ -125,11 +134,17 @@ impl Surveys {
     ) -> Result<(), Reply> {
         let SurveyRequest { channel, timeout_ms, topic } = query;
         let live = self.live.load(&channel).ok_or_else(|| failed("it has no live version"))?;
-        let Topic::Preview(candidate) = topic else {
-            return Err(Reply::Traffic(live.traffic().into()));
+        let (candidate, kind, empty) = match topic {
+            Topic::Traffic => return Err(Reply::Traffic(live.traffic().into())),
+            Topic::Preview(candidate) => {
+                (candidate, Kind::Totals, Reply::Preview(Default::default()))
+            }
+            Topic::Amounts(candidate) => {
+                (candidate, Kind::Amounts, Reply::Amounts(Default::default()))
+            }
         };
         if !live.has_sample().map_err(failed)? {
-            return Err(Reply::Preview(Default::default()));
+            return Err(empty);
         }
         if self.previews.len() >= PREVIEWS_MAX {
             return Err(failed("it is busy with other previews"));
@@ -139,6 +154,7 @@ impl Surveys {
             requester,
             channel,
             candidate,
+            kind,
             deadline: now.plus(timeout * 9 / 10),
         });
         Ok(())
@@ -160,8 +176,8 @@ impl Surveys {
     }
 
     pub(crate) fn next_poll(&self, now: Time) -> Option<Time> {
-        let next_start = self.cooldown_end.filter(|at| *at > now && !self.previews.is_empty());
-        self.previews.iter().map(|one| one.deadline).chain(next_start).min()
+        let starts = self.previews.iter().map(|one| self.cooldown_ends[one.kind as usize]);
+        self.previews.iter().map(|one| one.deadline).chain(starts.filter(|at| *at > now)).min()
     }
 
     /// Prefetches candidates, starts the next preview whose candidate is stored, and fails expired previews.
@@ -171,11 +187,10 @@ impl Surveys {
             let bundle = replica.bundle(&queued.candidate);
             let is_stored = bundle.as_ref().is_some_and(|bundle| bundle.complete);
             let live = self.live.load(&queued.channel);
-            if let Some(live) =
-                live.filter(|_| is_stored && self.cooldown_end.is_some_and(|at| at <= now))
-            {
-                self.cooldown_end = None;
-                let run = run_preview(self.stager.clone(), live, queued.candidate);
+            let is_due = self.running.is_none() && self.cooldown_ends[queued.kind as usize] <= now;
+            if let Some(live) = live.filter(|_| is_stored && is_due) {
+                self.running = Some(queued.kind);
+                let run = run_preview(self.stager.clone(), live, queued.candidate, queued.kind);
                 fx.spawn(async move {
                     let started = Instant::now();
                     let (reply, took) = (run.await, started.elapsed());
@@ -207,7 +222,9 @@ impl Surveys {
         peers: &mut Peers,
         fx: &mut Effects,
     ) {
-        self.cooldown_end = Some(fx.now().plus(took * COOLDOWN_FACTOR));
+        if let Some(kind) = self.running.take() {
+            self.cooldown_ends[kind as usize] = fx.now().plus(took * COOLDOWN_FACTOR);
+        }
         self.reply(requester, reply, replica, peers, fx);
         self.poll(replica, peers, fx);
     }
@@ -218,14 +235,16 @@ fn failed(reason: &str) -> Reply {
 }
 
 /// Stages the candidate as a release would, and evaluates the sample.
-async fn run_preview(stager: Arc<Stager>, live: Arc<Live>, candidate: Digest) -> Reply {
+async fn run_preview(stager: Arc<Stager>, live: Arc<Live>, candidate: Digest, kind: Kind) -> Reply {
     let staged = match stager.stage_when_idle(&candidate).await {
         Ok(staged) => staged,
         Err(error) => {
             return failed(&format!("it cannot stage the version: {}", with_sources(&error)));
         }
     };
-    let totals = tokio::task::spawn_blocking(move || live.preview(&staged)).await;
-    let totals = totals.unwrap_or_else(|error| Err(error.to_string()));
-    totals.map_or_else(Reply::Failed, Reply::Preview)
+    let reply = tokio::task::spawn_blocking(move || match kind {
+        Kind::Totals => live.preview(&staged).map(Reply::Preview),
+        Kind::Amounts => live.preview_amounts(&staged).map(Reply::Amounts),
+    });
+    reply.await.unwrap_or_else(|error| Err(error.to_string())).unwrap_or_else(Reply::Failed)
 }

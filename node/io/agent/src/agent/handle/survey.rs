@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cairn_control::fleet::survey::{Reply, SurveyRequest, Topic};
 use cairn_merkle::Digest;
-use cairn_types::preview::Preview;
-use cairn_types::traffic::{Coverage, Traffic};
+use cairn_types::preview::{AmountSurvey, Amounts, Preview};
+use cairn_types::traffic::{Coverage, Missing, Traffic};
 
 use super::AgentHandle;
 use crate::agent::control::surveys::TIMEOUT_MAX;
@@ -33,7 +33,7 @@ impl AgentHandle {
                 traffic.merge(*node);
             }
         };
-        let coverage = self.survey(channel, Topic::Traffic, TRAFFIC_TIMEOUT, add).await?;
+        let coverage = self.survey(channel, Topic::Traffic, TRAFFIC_TIMEOUT, &[], add).await?;
         traffic.versions.sort_by(|a, b| a.version.cmp(&b.version));
         Ok(Traffic { coverage, ..traffic })
     }
@@ -51,8 +51,29 @@ impl AgentHandle {
                 preview.totals.merge(node);
             }
         };
-        let coverage = self.survey(channel, Topic::Preview(candidate), timeout, add).await?;
+        let coverage = self.survey(channel, Topic::Preview(candidate), timeout, &[], add).await?;
         Ok(Preview { coverage, ..preview })
+    }
+
+    /// Compares the amounts after a [preview](AgentHandle::preview), without waiting again for the nodes that were
+    /// `missing` from it.
+    pub async fn amounts(
+        &self,
+        channel: &str,
+        candidate: Digest,
+        timeout: Duration,
+        missing: &[Missing],
+    ) -> Result<AmountSurvey, SurveyError> {
+        let mut found = Amounts::default();
+        let add = |reply| {
+            if let Reply::Amounts(node) = reply {
+                found.merge(node);
+            }
+        };
+        let coverage =
+            self.survey(channel, Topic::Amounts(candidate), timeout, missing, add).await?;
+        found.changes = cairn_bundle::amounts::notable(found.changes);
+        Ok(AmountSurvey { coverage, found })
     }
 
     async fn survey(
@@ -60,6 +81,7 @@ impl AgentHandle {
         channel: &str,
         topic: Topic,
         timeout: Duration,
+        skipped: &[Missing],
         mut add: impl FnMut(Reply),
     ) -> Result<Coverage, SurveyError> {
         let timeout = timeout.min(TIMEOUT_MAX);
@@ -71,6 +93,7 @@ impl AgentHandle {
         };
         let opened = self.request(|reply| Request::Survey { query, reply }).await?;
         let OpenSurvey { mut respondents, mut replies } = opened.ok_or(SurveyError::Busy)?;
+        respondents.waiting.retain(|_, one| skipped.iter().all(|node| node.name != one.name));
         while !respondents.waiting.is_empty() {
             let Ok(next) = tokio::time::timeout_at(deadline, replies.recv()).await else { break };
             let (node, reply) = next.ok_or_else(|| self.stopped_error())?;
