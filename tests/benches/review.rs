@@ -1,4 +1,5 @@
 //! Benchmarks the review of one added timer in the example: against the live version, and between two folders.
+//! With `CAIRN_RIVAL`, it also compares the review of changed parameters with that binary's.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod common;
@@ -41,5 +42,20 @@ fn main() -> Result<()> {
         "figure: review of one added timer in the example, against the live version | {live:.0} ms, {:.1}× the time between folders | 3×",
         live / folders
     );
+
+    let Some(rival) = std::env::var_os("CAIRN_RIVAL") else { return Ok(()) };
+    let economy = path.join("new/economy.rules.hcl");
+    fs::write(&economy, fs::read_to_string(&economy)?.replace("default = 0.0", "default = 0.1"))?;
+    let programs = [cairn.clone(), cairn.program(rival)];
+    let mut best = [Duration::MAX; 2];
+    for _ in 0..ROUNDS {
+        for (best, program) in best.iter_mut().zip(&programs) {
+            let began = Instant::now();
+            program.exits(3, "plan new");
+            *best = began.elapsed().min(*best);
+        }
+    }
+    let [own, other] = best.map(|took| took.as_secs_f64() * 1e3);
+    println!("review with changed parameters: {own:.0} ms, {:.2}× the rival's time", own / other);
     Ok(())
 }

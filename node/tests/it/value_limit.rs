@@ -51,9 +51,16 @@ fn example(to: &Path, tenths: i64) -> BTreeSet<String> {
                 }
                 "range" => {
                     let (low, high) = value.trim_end_matches(']').split_once(", ").unwrap();
-                    format!("{key} = {low}, {}]\n", scaled(high, 100))
+                    let low = scaled(&low[1..], if low.contains('-') { 100 } else { 10 });
+                    format!("{key} = [{low}, {}]\n", scaled(high, 100))
                 }
-                _ => format!("{line}\n"),
+                // A wider range must not make a probability exceed 1.
+                _ => match line.split_once(" chance(") {
+                    Some((start, rest)) => {
+                        format!("{start} chance(clamp({}\n", rest.replacen(')', ", 0.0, 1.0))", 1))
+                    }
+                    None => format!("{line}\n"),
+                },
             };
         }
         fs::write(path, text).unwrap();
@@ -80,7 +87,7 @@ fn every_tenfold_typo_in_the_example_is_named_and_a_rise_by_a_tenth_passes() {
     let plan: Value = serde_json::from_str(&cli.exits(3, &format!("{LIMIT} -o json"))).unwrap();
     let named = plan["values_over_limit"]
         .as_array()
-        .unwrap()
+        .unwrap_or_else(|| panic!("{plan}"))
         .iter()
         .map(|one| one["what"].as_str().unwrap());
     let named = Vec::from_iter(named.map(|what| what.replace('"', "") + " "));

@@ -71,6 +71,7 @@ pub fn number(ty: Type, raw: i64) -> Option<f64> {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Spread {
     pub mean: f64,
+    pub min: f64,
     pub max: f64,
 }
 
@@ -84,7 +85,6 @@ pub struct Amount {
     /// The start of a timer's next window, in its time zone. Otherwise empty.
     pub next_at: String,
     pub is_duration: bool,
-    pub has_negative: bool,
     pub inputs: u64,
     /// The inputs on which the versions differ.
     pub differing: u64,
@@ -96,14 +96,14 @@ impl Amount {
     /// Starts an amount without inputs. `None` unless both types are numbers, or both are durations.
     #[must_use]
     pub fn new([old, new]: [&Field; 2], when: &str, next_at: &str) -> Option<Amount> {
-        let (is_duration, empty) = (new.ty == Type::Duration, Spread { mean: 0.0, max: f64::MIN });
+        let (is_duration, empty) =
+            (new.ty == Type::Duration, Spread { mean: 0.0, min: f64::MAX, max: f64::MIN });
         number(old.ty, 0).and(number(new.ty, 0))?;
         (is_duration == (old.ty == Type::Duration)).then(|| Amount {
             name: new.name.clone(),
             when: when.to_owned(),
             next_at: next_at.to_owned(),
             is_duration,
-            has_negative: false,
             inputs: 0,
             differing: 0,
             live: empty,
@@ -114,14 +114,12 @@ impl Amount {
     /// Adds the [numbers](number) of one input.
     pub fn add(&mut self, [old, new]: [f64; 2]) {
         self.differing += u64::from(old != new);
-        self.has_negative |= old.min(new) < 0.0;
-        self.include(1, [old, new].map(|value| Spread { mean: value, max: value }));
+        self.include(1, [old, new].map(|value| Spread { mean: value, min: value, max: value }));
     }
 
     /// Adds another node's inputs.
     pub fn merge(&mut self, other: &Amount) {
         self.differing = self.differing.saturating_add(other.differing);
-        self.has_negative |= other.has_negative;
         self.include(other.inputs, [other.live, other.candidate]);
     }
 
@@ -129,17 +127,26 @@ impl Amount {
         self.inputs = self.inputs.saturating_add(inputs);
         for (own, other) in [&mut self.live, &mut self.candidate].into_iter().zip(spreads) {
             own.mean += (other.mean - own.mean) * (inputs as f64 / self.inputs.max(1) as f64);
-            own.max = own.max.max(other.max);
+            (own.min, own.max) = (own.min.min(other.min), own.max.max(other.max));
         }
     }
 
-    /// The larger [`factor`] of the mean and of the highest value.
+    /// The larger [`factor`] of the mean and of the highest value. Below zero, the highest is the furthest from it.
     #[must_use]
     pub fn factor(&self) -> f64 {
         let (old, new) = (self.live, self.candidate);
-        // Values of both signs cancel out, and a mean near zero has no meaningful ratio.
-        let is_noise = self.has_negative && (new.mean - old.mean).abs() <= old.max.min(new.max);
-        factor(old.max, new.max).max(if is_noise { 1.0 } else { factor(old.mean, new.mean) })
+        let pairs = [(old.mean, new.mean), (old.min, new.min), (old.max, new.max)];
+        let [mean, min, max] = pairs.map(|(old, new)| factor(old, new));
+        if old.min.min(new.min) >= 0.0 {
+            return mean.max(max);
+        }
+        if old.max.max(new.max) <= 0.0 {
+            return mean.max(min);
+        }
+        // Among both signs, a number near zero has no meaningful ratio. It counts if it moves by the whole extent.
+        let extent = old.max.max(-old.min).min(new.max.max(-new.min));
+        let moved = pairs.into_iter().filter(|(old, new)| (new - old).abs() >= extent);
+        moved.map(|(old, new)| factor(old, new)).fold(1.0, f64::max)
     }
 
     /// Formats both versions. The new one ends with the situation.
@@ -153,13 +160,18 @@ impl Amount {
                 text.strip_suffix(".0").unwrap_or(&text).to_owned()
             }
         };
-        let [old, mut new] = [self.live, self.candidate].map(|Spread { mean, max }| {
+        let [old, mut new] = [self.live, self.candidate].map(|Spread { mean, min, max }| {
             // Three significant digits, and whole numbers from there.
             let scale = 10_f64.powf((2.0 - mean.abs().log10().floor()).clamp(0.0, 6.0));
-            match mean == max {
+            match min == max {
                 true => show(max),
                 false => {
-                    format!("{} (at most {})", show((mean * scale).round() / scale), show(max))
+                    format!(
+                        "{} ({} to {})",
+                        show((mean * scale).round() / scale),
+                        show(min),
+                        show(max)
+                    )
                 }
             }
         });
@@ -301,6 +313,8 @@ mod tests {
             (&[[-2.0, -20.0]], 10.0),
             (&[[-4.0, -6.0], [5.0, 5.0]], 1.0),
             (&[[-15.0, -105.0], [5.0, 5.0]], 10.0),
+            (&[[-20.0, -80.0], [20.0, 20.0], [3.0, 3.0]], f64::INFINITY),
+            (&[[-100.0, -101.0], [0.0, -1.0]], 1.02),
         ] {
             assert!(factor(amount("", pairs).factor(), expected) < 1.0001, "{pairs:?}");
         }
@@ -310,7 +324,7 @@ mod tests {
     fn merged_nodes_count_by_their_inputs() {
         let mut sum = amount("", &[[1.0, 10.0], [1.0, 10.0], [1.0, 10.0]]);
         sum.merge(&amount("", &[[5.0, 11.0]]));
-        assert_eq!(sum.to_string(), "wave.monsters 2 (at most 5) → 10.3 (at most 11)");
+        assert_eq!(sum.to_string(), "wave.monsters 2 (1 to 5) → 10.3 (10 to 11)");
     }
 
     #[test]

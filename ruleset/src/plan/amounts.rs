@@ -8,7 +8,7 @@ mod trial;
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::trial::{Situation, Trial};
-use super::model::Aspect;
+use super::model::{Aspect, Sense};
 use super::scenario::dates;
 use super::symbolic::formula::Formula;
 use super::symbolic::{Expressions, Place, Source, is_identical};
@@ -33,6 +33,8 @@ pub(super) struct Payout {
     pub(super) changes: Vec<Amount>,
     /// The other fields of a rule that is new or was edited.
     pub(super) others: Vec<Detail>,
+    /// The numeric fields whose expression has changed, and that differ on no input.
+    pub(super) unconfirmed: Vec<String>,
     /// Whether the expression of a value has changed, and not only its parameters.
     pub(super) is_edited: bool,
 }
@@ -54,7 +56,9 @@ pub(super) fn compare<'a>(
     let [old, new] = comparison.versions;
     let mut listed = BTreeSet::new();
     for delta in comparison.deltas.iter().filter(|delta| delta.action != Action::Removed) {
-        listed.extend((delta.kind == Kind::Rule).then_some(delta.name.as_str()));
+        let is_own =
+            delta.details.is_empty() || delta.details.iter().any(|one| one.sense != Sense::Through);
+        listed.extend((delta.kind == Kind::Rule && is_own).then_some(delta.name.as_str()));
         listed.extend(delta.details.iter().filter_map(Aspect::rewritten_rule));
     }
     let (before, mut expressions, mut identical) =
@@ -219,7 +223,12 @@ fn measure(
         let amounts = Vec::from_iter(amounts);
         let is_shown = trial.formulas[0].is_none()
             && trial.formulas[1].as_ref().is_some_and(|one| one.is_constant(at));
-        if amounts.iter().any(|one| one.differing > 0) {
+        let [before, after] =
+            columns.map(|(side, at)| trial.formulas[side].as_ref().map(|one| one.values[at].0));
+        let (is_rewritten, differs) =
+            (before != after && !amounts.is_empty(), amounts.iter().any(|one| one.differing > 0));
+        payout.unconfirmed.extend((is_rewritten && !differs).then(|| field.name.clone()));
+        if differs {
             payout.changes.extend(amounts);
         } else if is_listed && !is_shown && runs.iter().any(|rows| !rows.is_empty()) {
             let names = |one: usize| {
@@ -241,6 +250,10 @@ fn measure(
             );
             payout.others.push(match earlier {
                 _ if old != new => Detail::changed(&field.name, old, new),
+                Some(_) if is_rewritten => Detail::added(
+                    &field.name,
+                    format!("{new}; no input was found on which it differs"),
+                ),
                 Some(_) => Detail::added(&field.name, format!("{new}, as before")),
                 None => Detail::added(&field.name, new),
             });

@@ -14,7 +14,7 @@ use super::Comparison;
 use super::params::{self, Param, Setting};
 use crate::amounts::local_text;
 use crate::content;
-use crate::contents::Contents;
+use crate::contents::{Contents, short_instant};
 use crate::image::Image;
 use crate::page::Page;
 use crate::scope::{Origin, Scope};
@@ -266,7 +266,8 @@ impl<'a> Resolver<'a> {
                 "all but {limit} of its {count} combinations of zone, shard, player and time"
             ));
         }
-        let mut seen = BTreeSet::new();
+        // Each group's position, and the first and the last time at which it was seen.
+        let mut seen = BTreeMap::<_, (usize, i64, i64)>::new();
         for (scope, (at_ms, player, is_killed)) in all.take(limit) {
             let (pages, query) = (self.pages(scope), Query { scope, player, now_ms: at_ms });
             let found = [0, 1].map(|at| sides[at].as_ref()?.read(&pages[at], query, is_killed));
@@ -277,11 +278,37 @@ impl<'a> Resolver<'a> {
                 found.each_ref().map(|one| one.as_ref().map(|(winner, _)| winner.clone()));
             // Players come first, so a group whose example has none has no players in that scope and at that time.
             let is_anonymous = player == 0 && players.len() > 1 && !is_killed;
-            let is_known = is_anonymous && seen.contains(&(winners.clone(), is_killed, false));
-            if is_known || !seen.insert((winners.clone(), is_killed, is_anonymous)) {
-                continue;
+            let is_anonymous =
+                is_anonymous && !seen.contains_key(&(winners.clone(), is_killed, false));
+            let next = reads.groups.len();
+            let (at, first_ms, last_ms) =
+                seen.entry((winners, is_killed, is_anonymous)).or_insert((next, at_ms, at_ms));
+            (*first_ms, *last_ms) = (at_ms.min(*first_ms), at_ms.max(*last_ms));
+            if *at == next {
+                let (values, player) = (
+                    found.map(|one| one.map(|(_, value)| value)),
+                    (players.len() > 1).then_some(player),
+                );
+                reads.groups.push(Group {
+                    label: String::new(),
+                    values,
+                    scope: scope.clone(),
+                    player,
+                    at_ms,
+                    is_killed,
+                });
             }
-            let mut label = label(&sides, &winners, (at_ms > now_ms).then_some(at_ms));
+        }
+        let dates = witnesses::dates(&sides);
+        for ((winners, is_killed, is_anonymous), (at, first_ms, last_ms)) in seen {
+            let from_ms = dates.range(..=first_ms).next_back().copied().filter(|at| *at > now_ms);
+            let until_ms = dates.range(last_ms + 1..).next().copied().filter(|_| !is_killed);
+            let mut label = label(
+                &sides,
+                &winners,
+                [from_ms, until_ms],
+                (first_ms > now_ms).then_some(first_ms),
+            );
             let rest = match (is_killed, is_anonymous, label.is_empty()) {
                 (true, ..) => "under `kill --param`",
                 (_, true, _) => "without a player",
@@ -291,14 +318,7 @@ impl<'a> Resolver<'a> {
                 _ => "",
             };
             label.extend((!label.is_empty() && !rest.is_empty()).then_some(' '));
-            reads.groups.push(Group {
-                label: label + rest,
-                values: found.map(|one| one.map(|(_, value)| value)),
-                scope: scope.clone(),
-                player: (players.len() > 1).then_some(player),
-                at_ms,
-                is_killed,
-            });
+            reads.groups[at].label = label + rest;
         }
         if let Some(side) = &sides[1] {
             reads.losses = edits.losses(side, reads.gaps.is_empty());
@@ -307,10 +327,12 @@ impl<'a> Resolver<'a> {
     }
 }
 
-/// Describes the reads that these settings decide. `later` is the first of them, unless it is now.
+/// Describes the reads that these settings decide in a `window` of dates, which may be narrower than theirs. `later` is
+/// the first of them, unless it is now.
 fn label(
     sides: &[Option<Side<'_>>; 2],
     winners: &[Option<Winner>; 2],
+    window: [Option<i64>; 2],
     later: Option<i64>,
 ) -> String {
     let [old, new] = [0, 1].map(|at| {
@@ -324,11 +346,15 @@ fn label(
     };
     let [before, after] = [&old, &new].map(|one| {
         let (side, mut when) = one.clone()?;
-        when.scope = Scope::default();
+        (when.scope, when.from_ms, when.until_ms) = Default::default();
         Some(side.phrase(&when)).filter(|phrase| !phrase.is_empty())
     });
     let place = (!scope.is_nowhere()).then(|| format!("in {scope}"));
-    let own = Vec::from_iter(place.into_iter().chain(after.clone())).join(" ");
+    let dates = ["from", "until"]
+        .into_iter()
+        .zip(window)
+        .filter_map(|(word, at)| Some(format!("{word} {}", short_instant(at?))));
+    let own = Vec::from_iter(place.into_iter().chain(after.clone()).chain(dates)).join(" ");
     let timer = both().find_map(|(side, when)| side.contents.timers.get(usize::from(when.during?)));
     let parts = [
         Some(own).filter(|own| !own.is_empty()),

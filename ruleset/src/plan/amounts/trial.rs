@@ -2,6 +2,7 @@
 //!
 //! Each input starts at random. While a comparison keeps the rule from firing, a field that it reads is drawn again, or
 //! set next to its bound. Draws such as `chance` count as lucky, so a rare rule costs no more than a common one.
+//! One more input is built in the same way for each branch of a value, such as a milestone or a row of a lookup.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -12,7 +13,7 @@ use crate::plan::Comparison;
 use crate::plan::scenario::sample_value;
 use crate::plan::space::{Side, Space};
 use crate::plan::symbolic::Source;
-use crate::plan::symbolic::formula::Formula;
+use crate::plan::symbolic::formula::{Branch, Formula};
 use crate::rng;
 use crate::scope::Scope;
 use crate::targeting::Query;
@@ -22,6 +23,9 @@ const INPUTS: u64 = 128;
 /// The most changes to one input, and the inputs that may fail before the first success.
 const REPAIRS_MAX: u64 = 200;
 const FAILURES_MAX: u64 = 8;
+/// The most branches of each version, and the most changes to an input for one. Many cannot be reached.
+const BRANCHES_MAX: usize = 512;
+const BRANCH_REPAIRS_MAX: u64 = 100;
 const SIDES: [Side; 2] = [Side::Old, Side::New];
 
 /// A place, a player and a time.
@@ -75,10 +79,19 @@ impl<'a> Trial<'a> {
         let (comparison, mut rows) = (self.comparison, Vec::new());
         let inputs = SIDES.map(|side| space.inputs_by_slot(side));
         let timers = [0, 1].map(|side| self.active_timers(side, situation.at_ms));
-        for number in 0..INPUTS {
+        let branches = self.branches(is_paired);
+        let any = std::iter::repeat_n(&[][..], INPUTS as usize);
+        for (branch, number) in any.chain(branches.iter().map(Vec::as_slice)).zip(0..) {
             if rows.is_empty() && number >= FAILURES_MAX {
                 break;
             }
+            // A draw that only one version makes would show a difference that no seed has.
+            let is_shared = |test| {
+                sides
+                    .clone()
+                    .all(|side| self.formulas[side].as_ref().is_some_and(|one| one.has(test)))
+            };
+            let lucky = Vec::from_iter(branch.iter().copied().filter(|(test, _)| is_shared(*test)));
             let start = space.inputs.iter().zip(0..).map(|(input, index)| match number {
                 0 if input.accepts(input.max) => input.max,
                 1 if input.accepts(input.min) => input.min,
@@ -100,14 +113,16 @@ impl<'a> Trial<'a> {
                 Source::Seed => seed as i64,
                 Source::Player => player as i64,
             };
-            for repair in 0..REPAIRS_MAX {
+            for repair in 0..if branch.is_empty() { REPAIRS_MAX } else { BRANCH_REPAIRS_MAX } {
                 let bits = rng::draw(number, repair, 3);
                 let obstacle = sides.clone().find_map(|side| {
                     Some((
                         side,
-                        self.formulas[side]
-                            .as_mut()?
-                            .obstacle(&|source| read(side, &point, source), bits)?,
+                        self.formulas[side].as_mut()?.obstacle(
+                            &|source| read(side, &point, source),
+                            branch,
+                            bits,
+                        )?,
                     ))
                 });
                 let Some((side, obstacle)) = obstacle else {
@@ -115,7 +130,7 @@ impl<'a> Trial<'a> {
                         let formula =
                             self.formulas[side].as_mut().filter(|_| sides.contains(&side));
                         formula
-                            .map(|one| one.run(&|source| read(side, &point, source)))
+                            .map(|one| one.run(&|source| read(side, &point, source), &lucky))
                             .unwrap_or_default()
                     }));
                     break;
@@ -126,11 +141,21 @@ impl<'a> Trial<'a> {
                 let (input, bits) = (&space.inputs[*at], rng::draw(number, repair, 4));
                 let near = obstacle.bound.map(|bound| bound.saturating_add((bits % 3) as i64 - 1));
                 point[*at] = near
-                    .filter(|near| bits >> 62 == 0 && input.accepts(*near))
+                    .filter(|near| {
+                        bits >> 62 <= u64::from(!branch.is_empty()) && input.accepts(*near)
+                    })
                     .unwrap_or_else(|| sample_value(input, rng::mix(bits)));
             }
         }
         rows
+    }
+
+    fn branches(&self, is_paired: bool) -> Vec<Branch> {
+        let [old, new] = self.formulas.each_ref().map(Option::as_ref);
+        let both = [(new, old), (old.filter(|_| is_paired), new)].into_iter();
+        let all =
+            both.filter_map(|(own, other)| Some(own?.branches(other, BRANCHES_MAX))).flatten();
+        std::collections::BTreeSet::from_iter(all).into_iter().collect()
     }
 
     /// Returns the inputs that the versions from `first` on accept, unless there are none.

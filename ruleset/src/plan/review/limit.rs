@@ -64,8 +64,10 @@ impl ValueCheck {
                     is_over,
                 );
             }
-            let unpaired = has_unpaired
-                .then(|| "values and items that are not a number in both versions".to_owned());
+            let unpaired = has_unpaired.then(|| {
+                "inserted and removed items, and values that are not a number in both versions"
+                    .to_owned()
+            });
             check.not_examined.extend(
                 reads
                     .gaps
@@ -103,6 +105,10 @@ impl ValueCheck {
         let payouts = amounts::compare(comparison, &mut resolver, &changed, LIMIT_WORK_MAX);
         let amounts = payouts.rules.values().flat_map(|payout| &payout.changes);
         check.over.extend(amounts.filter(|one| is_over(one.factor())).map(Excess::of_amount));
+        let unconfirmed = payouts.rules.values().flat_map(|payout| &payout.unconfirmed);
+        check.not_examined.extend(unconfirmed.map(|name| {
+            format!("{name}: its formula has changed, but no input was found on which it differs")
+        }));
         check.not_examined.extend(payouts.gaps);
         check.not_examined.extend(comparison.plan().changes.iter().filter_map(|change| {
             let gap = match (change.kind, change.action) {

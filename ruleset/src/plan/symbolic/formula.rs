@@ -19,6 +19,7 @@ enum Op {
 
 #[derive(Clone, Copy)]
 struct Part {
+    id: Id,
     op: Op,
     /// Whether it depends on a field or a counter, and on a draw.
     has_input: bool,
@@ -31,6 +32,7 @@ struct Part {
 pub(in crate::plan) struct Formula {
     /// Operands come before their operators.
     parts: Vec<Part>,
+    known: BTreeMap<Id, usize>,
     when: usize,
     /// In the order of [`crate::amounts::fields`]. Equal ids in two versions mean equal expressions.
     pub(in crate::plan) values: Vec<(Id, usize)>,
@@ -43,6 +45,9 @@ pub(in crate::plan) struct Formula {
     /// The number of parts that were built or evaluated.
     pub(in crate::plan) work: u64,
 }
+
+/// The tests that lead to one arm of a conditional or one row of a lookup, each with its result. The innermost is first.
+pub(in crate::plan) type Branch = Vec<(Id, bool)>;
 
 /// The reason why a condition is false.
 pub(in crate::plan) struct Obstacle {
@@ -63,6 +68,7 @@ impl Expressions<'_> {
         let (parts, values, value_sources, sources, constants) = Default::default();
         let mut formula = Formula {
             parts,
+            known: BTreeMap::new(),
             when: 0,
             values,
             value_sources,
@@ -71,13 +77,12 @@ impl Expressions<'_> {
             round: 0,
             work: 0,
         };
-        let mut known = BTreeMap::new();
         for (_, id, _) in outputs.values.get(rule)? {
-            let part = formula.add((self, &outputs.sources), &mut known, *id, 0)?;
+            let part = formula.add((self, &outputs.sources), *id, 0)?;
             formula.values.push((*id, part));
         }
         formula.value_sources.clone_from(&formula.sources);
-        formula.when = formula.add((self, &outputs.sources), &mut known, when, 0)?;
+        formula.when = formula.add((self, &outputs.sources), when, 0)?;
         formula.constants = self.constants(vec![when]);
         Some(formula)
     }
@@ -87,11 +92,10 @@ impl Formula {
     fn add(
         &mut self,
         (all, sources): (&Expressions<'_>, &BTreeMap<Id, Source>),
-        known: &mut BTreeMap<Id, usize>,
         id: Id,
         depth: usize,
     ) -> Option<usize> {
-        if let Some(part) = known.get(&id) {
+        if let Some(part) = self.known.get(&id) {
             return Some(*part);
         }
         let (mut has_input, mut has_draw) = (false, false);
@@ -108,7 +112,7 @@ impl Formula {
             Node::Apply(opcode, operands) => {
                 let mut parts = [None; 3];
                 for (part, operand) in parts.iter_mut().zip(operands.into_iter().flatten()) {
-                    let at = self.add((all, sources), known, operand, depth + 1)?;
+                    let at = self.add((all, sources), operand, depth + 1)?;
                     has_input |= self.parts[at].has_input;
                     has_draw |= self.parts[at].has_draw;
                     *part = Some(at);
@@ -117,8 +121,8 @@ impl Formula {
             }
         };
         self.work += 1;
-        self.parts.push(Part { op, has_input, has_draw, value: (0, 0) });
-        known.insert(id, self.parts.len() - 1);
+        self.parts.push(Part { id, op, has_input, has_draw, value: (0, 0) });
+        self.known.insert(id, self.parts.len() - 1);
         Some(self.parts.len() - 1)
     }
 
@@ -132,21 +136,76 @@ impl Formula {
         matches!(self.parts[self.values[value].1].op, Op::Const(_))
     }
 
-    /// Returns the raw values.
-    pub(in crate::plan) fn run(&mut self, read: &dyn Fn(Source) -> i64) -> Vec<i64> {
+    pub(in crate::plan) fn has(&self, id: Id) -> bool {
+        self.known.contains_key(&id)
+    }
+
+    /// Returns up to `limit` branches of the values. Those that the `other` version lacks come first.
+    pub(in crate::plan) fn branches(&self, other: Option<&Formula>, limit: usize) -> Vec<Branch> {
+        let is_shared = |at: usize| other.is_some_and(|other| other.has(self.parts[at].id));
+        let is_choice = |at: usize| matches!(self.parts[at].op, Op::Apply(SELECT, _));
+        // Each decision has a test, its result, and the decision before it.
+        let (mut decisions, mut ends, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut pending = Vec::from_iter(self.values.iter().map(|(_, part)| (*part, None)));
+        while let Some((at, before)) = pending.pop() {
+            match self.parts[at].op {
+                _ if !seen.insert(at) => {}
+                Op::Apply(SELECT, [Some(then), Some(otherwise), Some(test)]) => {
+                    for (arm, result) in [(then, true), (otherwise, false)] {
+                        ends.extend((!is_choice(arm)).then_some((is_shared(at), decisions.len())));
+                        pending.push((arm, Some(decisions.len())));
+                        decisions.push((self.parts[test].id, result, before));
+                    }
+                }
+                _ => pending.extend(self.operands(at).into_iter().map(|part| (part, before))),
+            }
+        }
+        ends.sort_unstable();
+        let path = |last| {
+            std::iter::successors(
+                Some(decisions[last]),
+                |(.., before): &(Id, bool, Option<usize>)| before.map(|at| decisions[at]),
+            )
+        };
+        ends.into_iter()
+            .take(limit)
+            .map(|(_, last)| path(last).map(|(test, result, _)| (test, result)).collect())
+            .collect()
+    }
+
+    /// Returns the raw values. The tests of `lucky` that depend on a draw have the given results.
+    pub(in crate::plan) fn run(
+        &mut self,
+        read: &dyn Fn(Source) -> i64,
+        lucky: &[(Id, bool)],
+    ) -> Vec<i64> {
         self.round += 1;
+        for (test, result) in lucky {
+            if let Some(part) =
+                self.known.get(test).map(|at| &mut self.parts[*at]).filter(|part| part.has_draw)
+            {
+                part.value = (self.round, i64::from(*result));
+            }
+        }
         (0..self.values.len()).map(|at| self.value(self.values[at].1, read)).collect()
     }
 
-    /// Returns `None` if the rule fires, given the right draws. The random `bits` choose among obstacles.
+    /// Returns `None` if the rule fires and takes the `branch`, given the right draws. The random `bits` choose among
+    /// obstacles.
     pub(in crate::plan) fn obstacle(
         &mut self,
         read: &dyn Fn(Source) -> i64,
+        branch: &[(Id, bool)],
         mut bits: u64,
     ) -> Option<Obstacle> {
         self.round += 1;
         let mut steps = 4 * self.parts.len();
-        let mut at = self.false_part(self.when, true, read, (&mut bits, &mut steps))?;
+        let tests =
+            branch.iter().filter_map(|(test, result)| Some((*self.known.get(test)?, *result)));
+        let tests = Vec::from_iter([(self.when, true)].into_iter().chain(tests));
+        let mut at = tests.into_iter().find_map(|(test, result)| {
+            self.false_part(test, result, read, (&mut bits, &mut steps))
+        })?;
         let fixed = self.operands(at).into_iter().find(|part| !self.parts[*part].has_input);
         let bound = fixed.map(|part| self.value(part, read));
         loop {

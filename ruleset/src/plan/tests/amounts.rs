@@ -71,6 +71,30 @@ fn a_rule_that_no_input_fires_shows_its_formula_or_says_that_it_cannot() {
     assert!(amounts(&rule("trigger.level / 9"), false)[0].starts_with("a.n unknown: no input"));
 }
 
+#[test]
+fn a_typo_in_a_rare_branch_is_found() {
+    let lookup = |row: i64| {
+        format!(
+            "trigger.level * 2 < {} ? {} : ",
+            2 * row + 1,
+            if row == 37 { "«370¦3700»".to_owned() } else { (row * 10).to_string() }
+        )
+    };
+    for (value, expected) in [
+        (
+            "trigger.took == \"777s\" && trigger.level == 7 ? «300¦30000» : 10".to_owned(),
+            "(10 to 30000)",
+        ),
+        ("chance(0.000001) ? «300¦30000» : 10".to_owned(), "(10 to 30000)"),
+        (String::from_iter((25..45).map(lookup)) + "250", "(250 to 3700)"),
+    ] {
+        let rule = format!("rule \"a\" {{;on = boss_kill;emit \"x\" {{ n = {value} }};}}");
+        assert!(amounts(&rule, false)[0].ends_with(expected), "{:?}", amounts(&rule, false));
+    }
+    let same = "rule \"a\" {;on = claim;when = trigger.level == 4;emit \"x\" { n = trigger.level * «trigger.level¦4» };}";
+    assert_eq!(amounts(same, true), ["a.n 16; no input was found on which it differs"]);
+}
+
 const FORMULAS: &str = r#"
 rule "all" {
   on = boss_kill
@@ -107,7 +131,7 @@ proptest! {
                 Read::Now => AT,
                 Read::Seed => seed as i64,
                 Read::Player => player as i64,
-            });
+            }, &[]);
             prop_assert_eq!(values, Vec::from_iter(places.map(|(_, slot, _)| output[slot])));
         }
     }

@@ -190,3 +190,13 @@ fn a_default_that_an_experiment_covers_reaches_no_player_but_counts_for_the_limi
     ];
     assert_eq!((lines, over.len()), (expected.map(String::from).into(), 2));
 }
+
+#[test]
+fn only_the_dates_on_which_the_value_changes_are_named() {
+    let old = Rules { default: 100, overrides: vec![(vec![9], 200)], knobs: [5; 5] };
+    let [shortened, _] = lines(&old, &Rules { overrides: vec![(vec![9, 10], 200)], ..old.clone() });
+    assert_eq!(shortened, ["from 2026-12-09T12:00:00Z: 200 → 100"]);
+    let [earlier, _] =
+        lines(&old, &Rules { overrides: vec![(vec![10], 200), (vec![9], 200)], ..old.clone() });
+    assert_eq!(earlier, ["until 2026-12-03T00:00:00Z: 100 → 200"]);
+}

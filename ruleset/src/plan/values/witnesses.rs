@@ -106,11 +106,16 @@ fn search(sides: Sides<'_, '_>, divisions: &BTreeSet<Division>) -> Vec<u64> {
     ids.filter(|id| is_new(id)).chain([0]).collect()
 }
 
+/// Returns the starts and the ends of the overrides.
+pub(super) fn dates(sides: Sides<'_, '_>) -> BTreeSet<i64> {
+    conditions(sides).flat_map(|(.., when)| [when.from_ms, when.until_ms]).flatten().collect()
+}
+
 /// Returns the first time from `now_ms` on for each combination of dates and timers that occurs.
 pub(super) fn times(sides: Sides<'_, '_>, now_ms: i64, gaps: &mut Vec<String>) -> Vec<i64> {
-    let dates = conditions(sides).flat_map(|(.., when)| [when.from_ms, when.until_ms]).flatten();
-    let dates =
-        Vec::from_iter(BTreeSet::from_iter(dates.filter(|at| *at > now_ms).chain([now_ms])));
+    let dates = Vec::from_iter(
+        [now_ms].into_iter().chain(dates(sides).into_iter().filter(|at| *at > now_ms)),
+    );
     let mut timers = Vec::new();
     for (_, side, when) in conditions(sides) {
         let timer = when.during.and_then(|at| side.contents.timers.get(usize::from(at)));

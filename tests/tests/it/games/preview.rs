@@ -154,9 +154,9 @@ rule "loot""#;
     for (agent, seeds) in [(0, 0..10), (1, 10..40)] {
         games[agent].await_version("2.0.0").await?;
         games[agent].play(seeds.clone());
-        await_evaluations(&cluster, agent, seeds.end - seeds.start).await?;
+        await_evaluations(&cluster, agent, seeds.count() as u32).await?;
     }
-    await_users(&cluster, 2).await?;
+    await_users(&cluster, 1).await?;
 
     let cli = cluster.cli(0)?;
     let preview = cli.json("preview 3.0.0").await?;

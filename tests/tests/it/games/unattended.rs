@@ -40,11 +40,11 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     }
     edit("count = 1", "count = 0").await?;
     assert_contains(
-        &job.exits(exit::FINDINGS, "next 2.0.0 test").await?,
+        &job.stderr(exit::FINDINGS, "next 2.0.0 test").await?,
         &["--allow-value-change loot.count"],
     )?;
     let allowed =
-        job.env("ALLOW", "other loot.count").exits(exit::FINDINGS, "next 2.0.0 test").await?;
+        job.env("ALLOW", "other loot.count").stderr(exit::FINDINGS, "next 2.0.0 test").await?;
     assert_contains(&allowed, &["allowed: loot.count", "no longer drops"])?;
     edit("weight = 2 ", "weight = 3 ").await?;
     let night = job.env("DEADLINE", "1s").exits(exit::ROLLED_BACK, "next 2.0.0 test").await?;

@@ -149,7 +149,7 @@ fn a_rule_without_words_is_run_on_generated_inputs() {
     assert!(!plan(rule, [true; 2]).contains("missing"));
 
     let added = r#"<|rule "a" {;on = kill;when = trigger.level == 1 && bucket(1000000) GE 5;emit "x" { n = pick(3) };}>"#;
-    contains(&plan(added, [false; 2]), &["when trigger.level == 1 && …", "(at most 2)"]);
+    contains(&plan(added, [false; 2]), &["when trigger.level == 1 && …", "(0 to 2)"]);
     contains(&plan(added, [false, true]), &["bucket(1000000) >= 5", "emit x: n pick(3)"]);
 }
 

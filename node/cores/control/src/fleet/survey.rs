@@ -2,7 +2,7 @@
 //!
 //! The requesting node dials each of its [`Respondents`] directly, so a survey costs the same in a fleet of any
 //! size. Requests and replies are postcard, and their variants are append-only. Replies hold totals and
-//! maxima, never inputs.
+//! extremes, never inputs.
 
 use std::collections::BTreeMap;
 
@@ -252,13 +252,13 @@ mod tests {
             topic: Topic::Amounts(Digest([7; 32])),
         };
         assert_eq!(request.encode(), [&b"\x03a/b\x09\x02"[..], &[7; 32]].concat());
-        let numbers = [1.0_f64, 2.0, 3.0, 4.0].map(f64::to_le_bytes).concat();
-        let bytes = [&b"\x03\x01\x03r.f\x01w\x01n\x00\x01\x09\x05"[..], &numbers, b"\x00"].concat();
+        let numbers = [1.0_f64, 0.0, 2.0, 3.0, 2.0, 4.0].map(f64::to_le_bytes).concat();
+        let bytes = [&b"\x03\x01\x03r.f\x01w\x01n\x00\x09\x05"[..], &numbers, b"\x00"].concat();
         let Reply::Amounts(mut amounts) = Reply::decode(&bytes) else { panic!("no amounts") };
         let one = amounts.changes[0].clone();
         assert_eq!(
             (one.to_string(), one.inputs),
-            ("r.f 1 (at most 2) → 3 (at most 4) w, next at n".to_owned(), 9)
+            ("r.f 1 (0 to 2) → 3 (2 to 4) w, next at n".to_owned(), 9)
         );
         assert_eq!(Reply::Amounts(amounts.clone()).encode(), bytes);
 
