@@ -45,7 +45,7 @@ pub(super) struct Group<'a> {
     /// `None` if the player does not matter.
     pub(super) player: Option<u64>,
     pub(super) at_ms: i64,
-    /// Whether it is the value under `kill --param`.
+    /// Whether it is the value under kill --param.
     pub(super) is_killed: bool,
 }
 
@@ -310,7 +310,7 @@ impl<'a> Resolver<'a> {
                 (first_ms > now_ms).then_some(first_ms),
             );
             let rest = match (is_killed, is_anonymous, label.is_empty()) {
-                (true, ..) => "under `kill --param`",
+                (true, ..) => "under kill --param",
                 (_, true, _) => "without a player",
                 (.., false) => "",
                 _ if players.len() > 1 => "for other players, and without a player",

@@ -183,7 +183,7 @@ fn a_default_that_an_experiment_covers_reaches_no_player_but_counts_for_the_limi
     let [lines, over] = lines(&old, &Rules { default: 150, ..old.clone() });
     let expected = [
         "without a player: 10 → 150",
-        "under `kill --param`: 10 → 150",
+        "under kill --param: 10 → 150",
         "the new default reaches no player: ",
         "the new default loses to the override in arm trial.a: 10",
         "the new default loses to the override in arm trial.b: 9",
