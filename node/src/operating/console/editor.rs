@@ -220,7 +220,10 @@ impl Editor {
             );
             let shown = (&form, &self.context(&sources, timer));
             let page = pages::conflict(shown, &token, sent, Failure::new(Exit::Conflict, message));
-            return Ok((StatusCode::CONFLICT, Html(page)).into_response());
+            // The script's last request for values may arrive after the form was saved.
+            let status =
+                if sent.contains_key("try") { StatusCode::OK } else { StatusCode::CONFLICT };
+            return Ok((status, Html(page)).into_response());
         }
         let message = form.message(sent);
         let edited = form.apply(sent, cairn_authoring::plan::instant(None)?);

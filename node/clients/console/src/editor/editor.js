@@ -86,7 +86,7 @@ async function showEffect() {
   if (!effect || !form || isAsking) return;
   isAsking = true;
   // One request at a time, because each compiles the rules.
-  while (isOutdated) {
+  while (isOutdated && !document.body.ariaBusy) {
     isOutdated = false;
     const body = new URLSearchParams({ try: "yes" });
     new FormData(form).forEach((value, name) => typeof value === "string" && body.append(name, value));
