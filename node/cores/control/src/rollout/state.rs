@@ -125,7 +125,8 @@ impl RolloutState {
             &self.roster.nodes,
             now,
         );
-        if let Some(cause) = setback.restart
+        let recovered = self.step.recovered_disk(&self.roster.nodes);
+        if let Some(cause) = setback.restart.or(recovered)
             && !defects.bake_not_restarted.is_on()
         {
             self.step.restart(cause);

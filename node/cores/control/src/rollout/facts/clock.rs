@@ -1,10 +1,13 @@
 //! The bake time and the progress deadline of a step.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cairn_gossip::{Rollout, Time};
+use cairn_gossip::{NodeId, Rollout, Time};
 
-use super::participant::{Health, Participant, canaries_count, is_mostly_deferred, is_served};
+use super::participant::{
+    Health, Participant, Stage, canaries_count, is_mostly_deferred, is_served,
+};
 use crate::timing::OBSERVATION_MAX;
 pub use crate::timing::PROGRESS_DEADLINE;
 
@@ -15,6 +18,8 @@ pub(crate) enum Restart {
     Agent(String),
     /// A server has ended, and its own node cannot bake the replacement again.
     Server(String),
+    /// A canary that the step had excused for its disk has activated the version after all.
+    Disk(String),
 }
 
 /// The bake time that one observation takes back.
@@ -35,6 +40,8 @@ pub(crate) struct StepClock {
     pub(crate) scan_period: Duration,
     /// Set once all canaries have been active together, so that a slow one also gets the full bake time.
     has_started: bool,
+    /// The canaries that could not store the version while the others baked, and are not active yet.
+    excused: BTreeSet<NodeId>,
     /// Whether a canary served at the last observation.
     pub(crate) is_baking: bool,
     pub(crate) baked: Duration,
@@ -63,6 +70,7 @@ impl StepClock {
             observed_at: now,
             scan_period: Duration::ZERO,
             has_started: false,
+            excused: BTreeSet::new(),
             is_baking: false,
             baked: Duration::ZERO,
             waited: Duration::ZERO,
@@ -102,6 +110,19 @@ impl StepClock {
         }
     }
 
+    /// Records the canaries that the bake time runs without. Returns one that has become active, and needs its own.
+    pub(crate) fn recovered_disk(&mut self, nodes: &[Participant]) -> Option<Restart> {
+        let mut recovered = None;
+        for node in nodes.iter().filter(|_| self.has_started) {
+            if node.stage.disk_fault().is_some() {
+                self.excused.insert(node.node);
+            } else if node.stage == Stage::Active && self.excused.remove(&node.node) {
+                recovered = Some(Restart::Disk(node.name.clone()));
+            }
+        }
+        recovered
+    }
+
     pub(crate) fn restart_deadline(&mut self) {
         (self.waited, self.discarded, self.baked_again) = Default::default();
     }
@@ -118,6 +139,7 @@ impl StepClock {
         let lost = std::mem::take(&mut self.baked);
         let cause = match cause {
             Restart::Agent(node) => format!("the agent crashed on {node}"),
+            Restart::Disk(node) => format!("the disk recovered on {node}"),
             Restart::Server(node) => {
                 self.baked_again += lost;
                 format!("a server ended on {node}")
@@ -154,7 +176,7 @@ pub(crate) fn deadline(rollout: &Rollout) -> Duration {
 mod tests {
     use cairn_gossip::Step;
 
-    use super::super::participant::Stage::{self, Activating, Active, Baseline, Unreported};
+    use super::super::participant::Stage::{Activating, Active, Baseline, Unreported};
     use super::super::participant::fixture::{nodes, rollout};
     use super::*;
     use crate::rollout::gates::canaries::assess;
@@ -197,6 +219,23 @@ mod tests {
             simulate(&rollout, &[&[Active], &[Active, Unreported], &[Active, Activating]]),
             (2, 0)
         );
+    }
+
+    #[test]
+    fn a_canary_that_was_excused_for_its_disk_restarts_the_bake_time_once() {
+        let full = || Stage::Unwritable("its disk is full".to_owned());
+        for (failing_max, expected) in [(1, [false, false, true, false]), (0, [false; 4])] {
+            let mut rollout = rollout(Step::BasisPoints(100));
+            rollout.gates.failing_max = failing_max;
+            let mut clock = StepClock::new(0, Time::ZERO);
+            let restarts = [full(), Activating, Active, Active].map(|stage| {
+                let nodes = nodes(&[Active, stage]);
+                let (health, _) = assess(&rollout, false, &nodes);
+                clock.advance(&rollout, false, false, health, &nodes, Time::ZERO);
+                clock.recovered_disk(&nodes).is_some()
+            });
+            assert_eq!(restarts, expected, "{failing_max}");
+        }
     }
 
     #[test]
