@@ -53,6 +53,7 @@ pub(crate) fn fetch(parts: &[Part]) -> Result<Programs, String> {
     if parts.contains(&Part::Fleet) {
         let [prometheus, promtool] = tools::prometheus()?;
         programs.extend([("CAIRN_PROMETHEUS", prometheus), ("CAIRN_PROMTOOL", promtool)]);
+        programs.push(("CAIRN_FAKETIME", tools::faketime()?));
         if is_root() {
             programs.extend([
                 ("CAIRN_PODMAN", tools::podman()?),

@@ -187,6 +187,15 @@ pub(crate) fn nginx() -> Result<PathBuf, String> {
     Ok(nginx)
 }
 
+/// Finds a script that prints the path of libfaketime, by which a test gives one agent a wrong clock.
+pub(crate) fn faketime() -> Result<PathBuf, String> {
+    let names = [("CAIRN_FAKETIME", "libfaketime-path")];
+    let [script] = resolve("faketime", "libfaketime", &[], names, |into| {
+        Ok([format!("echo '{}'/usr/lib/*/faketime/libfaketimeMT.so.1", into.display())])
+    })?;
+    Ok(script)
+}
+
 /// Finds `wrk`, the load generator of the API benchmark.
 pub(crate) fn wrk() -> Result<PathBuf, String> {
     let [wrk] = resolve("wrk", "wrk", &[], [("CAIRN_WRK", "wrk")], |into| {

@@ -42,7 +42,9 @@ impl Change {
     pub(crate) fn is_recoverable(&self) -> bool {
         use cairn_gossip::Write;
         match self {
-            Change::Replica(Write::Notice { kind, .. }) => *kind == Notice::KILL,
+            Change::Replica(Write::Notice { kind, .. }) => {
+                matches!(*kind, Notice::KILL | Notice::KEYS)
+            }
             Change::Replica(Write::Channel { .. })
             | Change::Agent(cairn_core::Write::Activations { .. }) => true,
             _ => false,

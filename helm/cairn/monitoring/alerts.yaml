@@ -2,7 +2,8 @@
 #
 # Each rule counts the affected nodes per fleet, so one cause raises one alert. `cairn_node_info` supplies the
 # fleet's id, which is empty before the first release and on a node that has never joined. While a DaemonSet pod is
-# replaced, its instance has two such series, so joins take one of them with `topk`.
+# replaced, its instance has two such series, so joins take one of them with `topk`. A description names up to
+# five of the nodes; they are not labels, which would raise one alert for each.
 groups:
   - name: cairn.nodes
     rules:
@@ -27,6 +28,7 @@ groups:
         annotations:
           summary: '{{ $value }} Cairn agent(s) have been down for 5 minutes.'
           description: >-
+            {{ with printf `topk(5, up{job=%q,namespace=%q} == 0)` $labels.job $labels.namespace | query }}On {{ range $at, $one := sortByLabel "instance" . }}{{ if $at }}, {{ end }}{{ $one.Labels.instance }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             Their games receive no rollbacks or kill switches. Find them with the query `up{job="cairn"} == 0`,
             read their logs and restart them.
 
@@ -39,6 +41,7 @@ groups:
         annotations:
           summary: '{{ $value }} Cairn agent(s) have had no version to serve for 5 minutes.'
           description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) cairn_ready == 0)` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             Their games have no rules. Find them with the query `cairn_ready == 0` and run `cairn status` there.
             Check the channel names and the seeds. A new channel needs its first `cairn rollout`.
 
@@ -52,6 +55,7 @@ groups:
         annotations:
           summary: '{{ $value }} Cairn agent(s) have had no peer for 5 minutes.'
           description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) cairn_members == 0)` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             They exchange no events or kill switches with the fleet. Find them with the query `cairn_members == 0`
             and run `cairn doctor` there. Check the gossip port, the seeds and the cluster secret.
 
@@ -62,6 +66,7 @@ groups:
         annotations:
           summary: '{{ $value }} Cairn agent(s) have a full disk.'
           description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) cairn_disk_full == 1)` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             They refuse events and new versions. `cairn status` names them. Free space on the volume of the state
             directory, or lower `event_log`. The agents resume without a restart.
 
@@ -73,6 +78,7 @@ groups:
         annotations:
           summary: The gossip certificate of {{ $value }} Cairn agent(s) is overdue for renewal.
           description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) cairn_blocked{kind="certificate_expiring"} == 1)` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             Find them with the query `cairn_blocked{kind="certificate_expiring"} == 1` and renew the file in
             `tls_cert`. The agents reload it within 30 seconds.
 
@@ -89,8 +95,25 @@ groups:
         annotations:
           summary: The gossip certificate of {{ $value }} Cairn agent(s) expires within a day, or has expired.
           description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) cairn_blocked{kind="certificate_expiring"} == 1)` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             Peers reject a node without a valid certificate. Renew the file in `tls_cert` now. The agents reload
             it within 30 seconds.
+
+      # A finding also covers hosts that Prometheus does not scrape.
+      - alert: CairnClockOffset
+        expr: |
+          max by (job, fleet) (
+            (cairn_findings{code="clock_offset"} > 0)
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The clocks of {{ $value }} Cairn host(s) are wrong by more than a minute.'
+          description: >-
+            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code="clock_offset"} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            Timers and scheduled values begin at the wrong time there. `cairn status` gives each offset. Repair the
+            time synchronization; the agents need no restart.
 
   - name: cairn.control-plane
     rules:
@@ -135,6 +158,7 @@ groups:
         annotations:
           summary: A Cairn change is in effect, but is not stored in etcd.
           description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) cairn_not_durable == 1)` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             The change is lost if all nodes lose their disks, so do not restart or replace the whole fleet now.
             `cairn status` on a controller lists the change. Make etcd reachable and writable.
 
@@ -181,6 +205,7 @@ groups:
         annotations:
           summary: '{{ $value }} Cairn agent(s) reject the desired version of {{ $labels.channel }}.'
           description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) cairn_version_rejected{channel=%q} == 1)` $labels.job $labels.fleet $labels.channel | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             They keep serving the previous version. `cairn status` names them and gives the reason. Run
             `cairn rollback`, or upgrade the agents if the version needs a newer one.
 
@@ -200,8 +225,33 @@ groups:
         annotations:
           summary: '{{ $value }} Cairn agent(s) serve an outdated generation of {{ $labels.channel }}.'
           description: >-
+            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code="member_lagging"} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             They have missed a rollout or a rollback. `cairn status` names the nodes that lag or are partitioned.
             Run `cairn doctor` there.
+
+      # During a staged rollout, its gates compare the requests. At least ten must fail, so that a quiet service
+      # does not fire for one.
+      - alert: CairnRequestsFailing
+        expr: |
+          sum by (job, fleet, channel) (
+            increase(cairn_game_requests_total{state="failed"}[5m])
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          ) >= 10
+          > 0.1 * sum by (job, fleet, channel) (
+            increase(cairn_game_requests_total{state=~"finished|failed"}[5m])
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+          unless on (job, fleet, channel) (
+            (max_over_time(cairn_rollout_running[5m]) == 1)
+            * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'More than a tenth of the requests on {{ $labels.channel }} fail, outside a rollout.'
+          description: >-
+            {{ with printf `topk(5, cairn_node_info{job=%q,fleet=%q} and on (job, instance) increase(cairn_game_requests_total{channel=%q,state="failed"}[5m]) > 0)` $labels.job $labels.fleet $labels.channel | query }}On {{ range $at, $one := sortByLabel "name" . }}{{ if $at }}, {{ end }}{{ $one.Labels.name }}{{ end }}. {{ end -}}
+            `cairn history --timeline` shows the releases, timers and scheduled values that preceded it.
 
   - name: cairn.events
     rules:
@@ -260,7 +310,9 @@ groups:
         annotations:
           summary: 'Cairn has {{ $value }} problem(s) of the kind {{ $labels.code }}.'
           description: >-
-            `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
+            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            `cairn status` gives the next step, `cairn history --timeline` what preceded it, and
+            `cairn explain {{ $labels.code }}` its meaning.
 
       - alert: CairnGameWarnings
         expr: |
@@ -273,7 +325,9 @@ groups:
         annotations:
           summary: 'Cairn has {{ $value }} warning(s) about games, of the kind {{ $labels.code }}.'
           description: >-
-            `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
+            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            `cairn status` gives the next step, `cairn history --timeline` what preceded it, and
+            `cairn explain {{ $labels.code }}` its meaning.
 
       # A restarted agent needs 30 s to find a divergence again, which must not resolve the alert. While a target
       # does not answer, `member_down` waits two more minutes, so that CairnAgentsDown can fire instead.
@@ -281,7 +335,7 @@ groups:
         expr: |
           max by (job, fleet, code) (
             (
-              max_over_time(cairn_findings{severity="warning", code!~"no_leader|reload_pending|games_pinned"}[90s]) > 0
+              max_over_time(cairn_findings{severity="warning", code!~"no_leader|clock_offset|reload_pending|games_pinned"}[90s]) > 0
               or (cairn_findings{code="member_down"} > 0 unless on (job) up == 0)
               or (
                 cairn_findings{code="member_down"} > 0 and cairn_findings{code="member_down"} offset 2m > 0
@@ -295,7 +349,9 @@ groups:
         annotations:
           summary: 'Cairn has {{ $value }} warning(s) of the kind {{ $labels.code }}.'
           description: >-
-            `cairn status` names the nodes and the next step. docs/troubleshooting.md has an entry for each code.
+            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            `cairn status` gives the next step, `cairn history --timeline` what preceded it, and
+            `cairn explain {{ $labels.code }}` its meaning.
 
       - alert: CairnServersNotUpdated
         expr: |
@@ -308,4 +364,5 @@ groups:
         annotations:
           summary: 'Some game servers have kept an earlier version ({{ $labels.code }}).'
           description: >-
+            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             This is normal for the length of a match. `cairn status` names the nodes; empty or restart their servers.

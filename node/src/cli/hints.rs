@@ -29,7 +29,10 @@ const UNKNOWN_RULE: &str = "no rule";
 /// A command, a word and the hint, in which `{}` stands for the word. The first match wins.
 #[rustfmt::skip]
 const HINTS: &[(&str, Word, &str)] = &[
-    (UNKNOWN, OneOf(&["diff"]), "`cairn plan RULES` compares rules with the live version"),
+    (UNKNOWN, OneOf(&["diff"]), "`cairn plan RULES` compares rules with the live version, and `cairn history OLD NEW` two versions"),
+    ("roll", OneOf(&["back", "out"]), "write `cairn rollback` or `cairn rollout` as one word"),
+    (UNKNOWN, OneOf(&["members", "nodes", "hosts"]), "`cairn status` lists the nodes"),
+    (UNKNOWN, OneOf(&["freeze", "unfreeze"]), "write `cairn rollout {} --reason TEXT`"),
     (UNKNOWN, OneOf(&["get", "describe", "show"]), "`cairn status` shows the fleet, and `cairn rollout status` a staged rollout"),
     (UNKNOWN, OneOf(&["list", "ls"]), "`cairn channels` lists the channels, and `cairn status` the nodes"),
     (UNKNOWN, OneOf(&["versions", "releases"]), "`cairn history` lists the released versions, and `cairn pending` the others"),
@@ -47,7 +50,7 @@ const HINTS: &[(&str, Word, &str)] = &[
     ("eval", Like(is_assignment), "give the trigger's fields as JSON, as in `--context '{\"players\": 4}'`"),
     ("join", Like(is_directory), "`cairn join FILE` takes the file `cairn.join`, which `cairn setup` wrote"),
     ("rollback", Like(is_version), "`cairn rollback --to {}` returns to that version, and `--from {}` leaves it"),
-    ("plan", Like(is_version), "`cairn rollout {} --plan` compares a published version with the live one"),
+    ("plan", Like(is_version), "`cairn rollout {} --plan` compares a published version with the live one, and `cairn history OLD NEW` two versions"),
     ("kill", OneOf(&["list", "ls"]), "`cairn kill`, without a name, lists the kill switches"),
     ("join", Like(is_address), "`cairn join FILE` takes the join string from `cairn setup`; `--seed HOST:PORT` replaces its addresses"),
     ("status", OneOf(&["--watch", "-w"]), "`cairn top` refreshes continuously"),
@@ -188,7 +191,10 @@ pub(super) fn for_failure(cairn: &Command, failure: Failure, words: &[String]) -
             .as_ref()
             .zip(find(command, UNKNOWN_RULE))
             .map(|(own, hint)| format!("{own}; {hint}"))
-    } else if says(format!("version `{word}`")) || says(format!("cannot read {word}:")) {
+    } else if says(format!("version `{word}`"))
+        || says(format!("table `{word}`"))
+        || says(format!("cannot read {word}:"))
+    {
         find(command, word)
     } else {
         None

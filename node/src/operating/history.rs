@@ -16,6 +16,7 @@ use cairn_types::text::sanitize;
 
 const EXAMPLES: &str = "Examples:
   cairn history              # list generations and kills, newest first
+  cairn history --timeline   # what changed in the last day, and what went wrong
   cairn history 1.4.1 1.4.2  # compare two versions
   cairn history -o json      # include digests, for scripts";
 
@@ -31,6 +32,9 @@ pub struct Args {
     old: Option<String>,
     /// New version to compare
     new: Option<String>,
+    /// Merge changes, timers, scheduled values, findings and lost hosts, for the last day and the next
+    #[arg(long, conflicts_with_all = ["old", "limit", "full"])]
+    timeline: bool,
     /// Number of generations to show, and of kills
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     limit: usize,
@@ -47,7 +51,11 @@ pub struct Args {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    // This also completes a controller's history from etcd.
     let mut history: History = client.read(&format!("/v1/channels/{name}/history")).await?;
+    if args.timeline {
+        return super::timeline::run(&client, &name, format).await;
+    }
     if let (Some(old), Some(new)) = (&args.old, &args.new) {
         let (old, new) = (find(&client, &history, old).await?, find(&client, &history, new).await?);
         let (old, new) =

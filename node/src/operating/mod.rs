@@ -22,6 +22,7 @@ pub mod status;
 pub mod step_args;
 mod stragglers;
 mod summary;
+mod timeline;
 pub mod token;
 pub mod top;
 mod upload_progress;

@@ -1,10 +1,15 @@
 //! `cairn token`: creates bearer tokens for remote access to an agent's API.
 
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use cairn_cli::flags::KeyArgs;
 use cairn_cli::output::{self, Format};
+use cairn_client::address::Address;
+use cairn_client::addresses::Addresses;
 use cairn_client::{directive, keys};
+use cairn_merkle::Digest;
+use cairn_ruleset::key::KeyId;
 use cairn_ruleset::trust::Role;
 use cairn_trust::directory;
 use cairn_trust::token::{self, TTL_MAX, TokenError, TokenRole};
@@ -27,6 +32,9 @@ pub struct Args {
     /// Lifetime of the token, at most 24h
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = ttl)]
     ttl: Duration,
+    /// Address of a controller, whose fingerprint names the cluster if the key directory has no key list
+    #[arg(long, env = "CAIRN_ADDR", value_name = "ADDRESS")]
+    addr: Option<String>,
     #[command(flatten)]
     keys: KeyArgs,
 }
@@ -42,14 +50,8 @@ struct IssuedToken {
 /// Issues and prints a token. Exit code 2 if the operator key is missing.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
-    let key = directory::secret(&dir, Role::Operator).map_err(|error| keys::to_failure(&error))?;
-    let trusted = directory::open_with(&dir, None).map_err(|error| keys::to_failure(&error))?;
-    let id = key.public().id();
-    if trusted.rulesets(id).is_some() {
-        return Err(Failure::usage(TokenError::Scoped { key: id.to_string() }.to_string())
-            .hint("use an operator key that was added without --ruleset"));
-    }
-    let cluster = trusted.cluster();
+    let key = keys::signing_key(&dir, Role::Operator)?;
+    let cluster = cluster(args, &dir, key.public().id())?;
     let token = token::issue(&key, &cluster, args.role, args.ttl, SystemTime::now());
     match format {
         Format::Json => output::json(&IssuedToken {
@@ -61,6 +63,22 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Format::Table => output::line(&token),
     }
     Ok(Exit::Ok)
+}
+
+/// Returns the cluster's id from the key list. A personal key directory has none, so the address must give it.
+fn cluster(args: &Args, dir: &Path, key: KeyId) -> Result<Digest, Failure> {
+    let address = args.addr.as_deref().and_then(|text| text.parse::<Addresses>().ok());
+    match (directory::open_with(dir, None), address.as_ref().map(Addresses::current)) {
+        (Ok(trusted), _) if trusted.rulesets(key).is_some() => {
+            Err(Failure::usage(TokenError::Scoped { key: key.to_string() }.to_string())
+                .hint("use an operator key that was added without --ruleset"))
+        }
+        (Ok(trusted), _) => Ok(trusted.cluster()),
+        (Err(error), _) if dir.join(directory::KEYS_LIST).exists() => Err(keys::to_failure(&error)),
+        (Err(_), Some(Address::Controller { fingerprint, .. })) => Ok(*fingerprint),
+        (Err(_), _) => Err(Failure::usage(format!("{} has no key list, so the cluster is unknown", dir.display()))
+            .hint("give a controller's address with its fingerprint, by --addr or a context; `cairn keys show` prints it")),
+    }
 }
 
 fn ttl(text: &str) -> Result<Duration, String> {

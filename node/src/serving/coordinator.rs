@@ -68,6 +68,12 @@ pub enum Choice {
 
 impl Args {
     /// Whether the settings name a coordinator. [`Args::choose`] validates them.
+    /// Returns the client certificate and the authorities for etcd.
+    pub(super) fn certificates(&self) -> [Option<&PathBuf>; 2] {
+        let is_used = !self.embedded && self.is_controller();
+        [&self.etcd_cert_file, &self.etcd_ca_file].map(|file| file.as_ref().filter(|_| is_used))
+    }
+
     pub(super) fn is_controller(&self) -> bool {
         self.embedded || self.etcd.iter().any(|url| !url.is_empty())
     }

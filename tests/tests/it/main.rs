@@ -15,6 +15,7 @@ mod exactly_once;
 mod failover;
 mod files;
 mod games;
+mod half_broken;
 mod helm;
 mod hosts;
 mod kills;

@@ -1,4 +1,4 @@
-//! `cairn explain`: describes a compiler's error code or a fleet's finding code, and its fix, offline.
+//! `cairn explain`: describes a compiler's error code, a fleet's finding code or an alert, and its fix, offline.
 
 mod findings;
 
@@ -20,11 +20,11 @@ const EXAMPLES: &str = "Examples:
 /// Maximum number of codes per invocation.
 const CODE_COUNT_MAX: usize = Code::ALL.len();
 
-/// Explain a compiler error code or a finding code, and how to fix it
+/// Explain a compiler error code, a finding code or an alert, and how to fix it
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
-    /// Error codes, such as C0412, c412 or 412, or finding codes [default: list the error codes]
+    /// Error codes, such as C0412, c412 or 412, finding codes or the names of alerts [default: list the error codes]
     #[arg(value_name = "CODE")]
     codes: Vec<String>,
 }
@@ -92,7 +92,9 @@ fn row(code: Code) -> Row {
 
 fn document(text: &str) -> Result<Document, Failure> {
     let finding = health::Code::ALL.iter().find(|code| code.name() == text);
-    if let Some((title, page)) = finding.and_then(|code| findings::page(*code)) {
+    if let Some((title, page)) =
+        finding.map_or_else(|| findings::alert_page(text), |code| findings::page(*code))
+    {
         return Ok(Document { row: Row { code: text.to_owned(), title }, page });
     }
     let code = parse(text)?;
@@ -104,9 +106,13 @@ fn parse(text: &str) -> Result<Code, Failure> {
     Code::parse(text).map_err(|near| {
         let excerpt: String = text.chars().take(40).collect();
         let failure = Failure::usage(format!("there is no error code `{excerpt}`"));
-        if let Some(finding) =
-            suggest::nearest(text, health::Code::ALL.iter().map(|code| code.name()))
-        {
+        if let Some(finding) = suggest::nearest(
+            text,
+            health::Code::ALL
+                .iter()
+                .map(|code| code.name())
+                .chain(findings::alerts().map(|one| one.0)),
+        ) {
             return failure.hint(format!("did you mean `{finding}`?"));
         }
         if near.is_empty() {

@@ -14,7 +14,7 @@ pub(crate) struct Failover<'a> {
     addresses: &'a Addresses,
     policy: Policy,
     position: usize,
-    /// Whether the agent of this attempt may have received the request.
+    /// Whether the agent of this attempt may have acted on the request.
     is_sent: bool,
     failures: Vec<Failure>,
 }
@@ -77,8 +77,12 @@ impl<'a> Failover<'a> {
         if self.policy == Policy::Never {
             return Some(result);
         }
+        let problem = result.as_ref().ok().and_then(unavailability);
+        self.is_sent &= !problem.as_ref().is_some_and(|problem| problem.not_written);
         let failure = match result {
-            Ok(response) if self.policy == Policy::Always && is_unavailable(&response) => {
+            Ok(response)
+                if problem.is_some() && (self.policy == Policy::Always || !self.is_sent) =>
+            {
                 match response.success() {
                     Err(failure) => failure,
                     success => return Some(success),
@@ -119,12 +123,11 @@ impl Drop for Failover<'_> {
     }
 }
 
-/// Returns whether the agent reports a fault of its own, which another agent may not have.
-fn is_unavailable(response: &ApiResponse) -> bool {
-    response.status == StatusCode::SERVICE_UNAVAILABLE
-        && serde_json::from_slice::<Problem>(&response.body).is_ok_and(|problem| {
-            matches!(problem.code.as_str(), "stopped" | "coordinator-unreachable")
-        })
+/// Returns the agent's report of a fault of its own, which another agent may not have.
+fn unavailability(response: &ApiResponse) -> Option<Problem> {
+    let body = (response.status == StatusCode::SERVICE_UNAVAILABLE).then_some(&response.body)?;
+    let problem = serde_json::from_slice::<Problem>(body).ok()?;
+    matches!(problem.code.as_str(), "stopped" | "coordinator-unreachable").then_some(problem)
 }
 
 #[cfg(test)]
@@ -143,7 +146,9 @@ mod tests {
             }
             let status =
                 if agent == "ok" { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-            let problem = Problem { code: agent.to_owned(), ..Problem::of(status, "", "title") };
+            let code = agent.trim_end_matches("-unwritten");
+            let problem =
+                Problem { not_written: code != agent, ..Problem::of(status, code, "title") };
             let body = serde_json::to_vec(&problem).unwrap().into();
             let attempt = match agent {
                 "down" | "dies" => {
@@ -172,6 +177,8 @@ mod tests {
             ("POST /v1/channels/hunt/prod", "down down ok"),
             ("POST /v1/channels/hunt/prod", "down dies"),
             ("POST /v1/channels/hunt/prod", "coordinator-unreachable"),
+            ("POST /v1/channels/hunt/prod", "coordinator-unreachable-unwritten ok"),
+            ("POST /v1/channels/hunt/prod", "stopped-unwritten coordinator-unreachable"),
             ("POST /v1/kills", "dies"),
             ("GET /v1/events?consumer=a", "down"),
         ] {

@@ -39,6 +39,7 @@ pub mod site;
 pub mod summary;
 pub mod survey;
 pub mod terminal;
+mod timeline;
 pub mod tracker;
 pub mod traffic;
 pub mod view;

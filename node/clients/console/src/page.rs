@@ -555,6 +555,7 @@ fn history(view: &View, ctx: &PageContext) -> Markup {
     html! {
         section id="history" {
             h2 { "History" }
+            @if let Some(timeline) = &view.timeline { (crate::timeline::markup(timeline)) h3 { "Generations" } }
             @if shown.is_empty() { p class="soft" { "No history yet." } }
             ol class="history" { @for change in shown { (change_item(change, view, ctx)) } }
             @if !rest.is_empty() {

@@ -14,6 +14,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::{KillEvent, KillStatus, Kills};
 use cairn_types::status::Status;
+use cairn_types::timeline::Timeline;
 use cairn_types::traffic::Traffic;
 use cairn_types::versions::{Version, Versions};
 use futures::future::join;
@@ -42,6 +43,8 @@ const IDLE_RATIO: u32 = 3;
 
 /// Polling interval for traffic statistics, which fan out to many nodes, and for published versions.
 const TRAFFIC_PERIOD: Duration = Duration::from_secs(2);
+/// The interval at which the timeline is fetched while the history stays the same.
+const TIMELINE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Read-only access to an agent's API.
 pub trait AgentApi: Send + Sync + 'static {
@@ -90,6 +93,7 @@ struct Entry {
     /// Expiry times of the cached view, for normal and for fast polling.
     expires_at: [Instant; 2],
     traffic_at: Instant,
+    timeline_at: Instant,
     /// Timeout for the next poll.
     timeout: Duration,
 }
@@ -154,14 +158,25 @@ impl<A: AgentApi> Poller<A> {
                         ((traffic, awaiting.unwrap_or_default()), Instant::now())
                     }
                 };
+                let stamp = Stamp::of(&responses.status, &responses.channel, &responses.kills);
+                let known = before.as_ref().and_then(|one| one.cached.view.timeline.clone());
+                let (timeline, timeline_at) = match &before {
+                    Some(one)
+                        if one.timeline_at.elapsed() < TIMELINE_PERIOD
+                            && one.history.0 == stamp =>
+                    {
+                        (known, one.timeline_at)
+                    }
+                    _ => (self.timeline(&name).await.or(known), Instant::now()),
+                };
                 let mut tracker = before.map(|before| before.tracker).unwrap_or_default();
                 let view = View {
                     traffic,
                     awaiting_approval,
+                    timeline,
                     ..build_view(&responses, &mut tracker, wall_ms())
                 };
                 let cached = Arc::new(CachedView { view, outage: None });
-                let stamp = Stamp::of(&responses.status, &responses.channel, &responses.kills);
                 let history = (stamp, responses.history, responses.kill_history);
                 cache.default_channel = first;
                 let entry = Entry {
@@ -170,6 +185,7 @@ impl<A: AgentApi> Poller<A> {
                     cached: cached.clone(),
                     expires_at,
                     traffic_at,
+                    timeline_at,
                     timeout,
                 };
                 cache.channels.insert(name, entry);
@@ -240,6 +256,12 @@ impl<A: AgentApi> Poller<A> {
         let mut usage = status.usage.iter().chain(status.members.iter().flat_map(|one| &one.usage));
         usage.find(|usage| usage.channel == channel.channel)?;
         let path = format!("/v1/channels/{}/traffic", channel.channel);
+        tokio::time::timeout(PERIOD, self.read(&path)).await.ok()?.ok()
+    }
+
+    /// Fetches the timeline. A failure gives `None`: the page works without it.
+    async fn timeline(&self, channel: &str) -> Option<Timeline> {
+        let path = format!("/v1/channels/{channel}/timeline");
         tokio::time::timeout(PERIOD, self.read(&path)).await.ok()?.ok()
     }
 
@@ -332,6 +354,7 @@ mod tests {
             cached: Arc::new(CachedView { view: View::default(), outage: None }),
             expires_at: [Instant::now(); 2],
             traffic_at: Instant::now(),
+            timeline_at: Instant::now(),
             timeout: POLL_TIMEOUT_MIN / 2,
         };
         poller.cache.lock().await.channels.insert("hunt/prod".to_owned(), entry);

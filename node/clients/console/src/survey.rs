@@ -66,6 +66,7 @@ pub fn build_view(responses: &Responses, tracker: &mut Tracker, now_ms: u64) -> 
             .cloned()
             .collect(),
         history: changes(history),
+        timeline: None,
         activity: crate::activity::feed(history, kill_history, tracker.activity()),
         events: tracker.events(status.delivered_count, now_ms),
         ..View::default()

@@ -60,6 +60,9 @@ pub struct View {
     pub awaiting_approval: Vec<Version>,
     /// Newest generation first.
     pub history: Vec<Change>,
+    /// `None` if the agent is older than 0.11, or slow. `cairn history --timeline` has its JSON.
+    #[serde(skip)]
+    pub timeline: Option<cairn_types::timeline::Timeline>,
     /// Changes observed while polling, newest first.
     #[serde(rename = "news")]
     pub activity: Vec<Activity>,

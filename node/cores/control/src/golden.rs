@@ -461,6 +461,19 @@ fn report_with_services() {
 }
 
 #[test]
+fn report_with_a_wrong_clock_and_an_expiring_certificate() {
+    let report = Report {
+        level: 9,
+        channels: report(0).channels,
+        clock_offset_ms: -7_200_000,
+        expiring_certificates: [("etcd_cert_file".into(), 1_800_000_000)].into(),
+        ..Report::default()
+    };
+    let bytes = golden("report-host.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
 fn report_with_uptimes() {
     let part = report(0).rollouts.remove(0);
     let servers = [("world", 9), ("world", 3), ("", 1)];

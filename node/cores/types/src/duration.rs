@@ -28,9 +28,30 @@ pub fn format_exact(duration: Duration) -> String {
     fits.map_or_else(|| format!("{ms}ms"), |(name, unit)| format!("{}{name}", ms / unit))
 }
 
+/// Formats a duration for a sentence, rounded to its two largest units: `45s`, `7m 30s`, `2h`.
+pub fn approximate(ms: u64) -> String {
+    let units = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)];
+    let largest = |ms: u64| units.iter().position(|(_, unit)| ms >= *unit).unwrap_or(3);
+    let smallest = units[(largest(ms) + 1).min(3)].1;
+    let mut rest = ms.saturating_add(smallest / 2) / smallest * smallest;
+    let mut parts = Vec::new();
+    while parts.is_empty() || rest > 0 {
+        let (name, unit) = units[largest(rest)];
+        parts.push(format!("{}{name}", rest / unit));
+        rest %= unit;
+    }
+    parts.join(" ")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_approximation_has_two_units_at_most() {
+        let all = [0, 44_600, 450_000, 7_199_200, 7_500_000, 93_700_000].map(approximate);
+        assert_eq!(all, ["0s", "45s", "7m 30s", "2h", "2h 5m", "1d 2h"]);
+    }
 
     #[test]
     fn durations_need_a_unit_and_do_not_overflow() {

@@ -92,6 +92,8 @@ codes! {
         AgentStopped = "agent_stopped",
         Diverged = "diverged",
         Overloaded = "overloaded",
+        ClockOffset = "clock_offset",
+        CertificateRenewal = "certificate_renewal",
         NoLeader = "no_leader",
         AwaitsMembers = "awaits_members",
         ReloadPending = "reload_pending",

@@ -22,6 +22,9 @@ pub struct Problem {
     /// Whether a second operator could make the refused change. Agents before 0.9 say so only in `detail`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_approval: bool,
+    /// Set only if a change failed before anything was written, for a cause that another controller may not have.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_written: bool,
     /// The error's location in the request. Boxed to keep `Result`s small.
     #[serde(flatten)]
     pub location: Box<Location>,
@@ -58,6 +61,7 @@ impl Problem {
             code: code.to_owned(),
             hint: None,
             needs_approval: false,
+            not_written: false,
             location: Box::default(),
         }
     }

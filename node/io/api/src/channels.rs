@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::header::{ETAG, IF_MATCH};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse as _, Response};
-use cairn_agent::agent::ProposeError;
+use cairn_agent::agent::{NoCoordinator, ProposeError};
 use cairn_bundle::trust::Role;
 use cairn_control::admission::ChannelView;
 use cairn_control::records::kill::{Kill, Record};
@@ -21,6 +21,7 @@ use cairn_types::problem::Problem;
 use cairn_types::query::{Path, Query};
 use cairn_types::signers::KeyNames;
 use cairn_types::signers::Signer;
+use cairn_types::timeline::Timeline;
 
 use crate::{Api, body, stored, versions};
 
@@ -37,10 +38,28 @@ const PROPOSAL_BYTES_MAX: usize = DIRECTIVE_BYTES_MAX + 256;
 pub async fn history(
     State(api): State<Api>,
     Path((ruleset, name)): Path<(String, String)>,
-) -> Result<Response, Problem> {
-    let full_name = format!("{ruleset}/{name}");
-    let channel = api.managed_channel(Some(&full_name)).await?.to_owned();
+) -> Result<Json<History>, Problem> {
+    let channel = api.managed_channel(Some(&format!("{ruleset}/{name}"))).await?.to_owned();
     api.agent.restore_history(&channel).await;
+    read_history(&api, ruleset, channel).await.map(Json)
+}
+
+/// `GET …/timeline`: merges the history, the schedules and the findings of the last day and the next.
+///
+/// # Errors
+/// 404 for a channel that this agent does not serve.
+pub async fn timeline(
+    State(api): State<Api>,
+    Path((ruleset, name)): Path<(String, String)>,
+) -> Result<Json<Timeline>, Problem> {
+    let channel = api.managed_channel(Some(&format!("{ruleset}/{name}"))).await?.to_owned();
+    // Consoles poll this, so it reads no etcd. A controller's watch keeps its own history current.
+    let history = read_history(&api, ruleset, channel).await?;
+    let build = api.agent.timeline().await.map_err(Problem::stopped)?;
+    tokio::task::spawn_blocking(move || build(&history)).await.map(Json).map_err(Problem::stopped)
+}
+
+async fn read_history(api: &Api, ruleset: String, channel: String) -> Result<History, Problem> {
     let record = api.agent.channel_record(&channel).await.map_err(Problem::stopped)?;
     let chain = record.map(|record| record.chain).unwrap_or_default();
     let (store, key) = (api.agent.store().clone(), channel.clone());
@@ -76,7 +95,7 @@ pub async fn history(
         }
         History { channel, generations, kills }
     });
-    Ok(Json(read.await.map_err(Problem::stopped)?).into_response())
+    read.await.map_err(Problem::stopped)
 }
 
 /// `GET …/rollout`: returns the progress of the running staged rollout.
@@ -220,14 +239,23 @@ pub async fn propose(
     if !directive.deleted {
         api.managed_channel(Some(channel)).await?;
     }
-    let generation = api.agent.propose(signed, expected).await.map_err(to_problem)?;
+    let generation =
+        api.agent.propose(signed, expected).await.map_err(|error| to_problem(&error))?;
     Ok(Json(Proposed { channel: channel.to_owned(), generation }).into_response())
 }
 
-fn to_problem(error: ProposeError) -> Problem {
-    let (status, code) = match &error {
+fn to_problem(error: &ProposeError) -> Problem {
+    let (status, code) = match error {
         ProposeError::Conflict { .. } => (StatusCode::PRECONDITION_FAILED, "conflict"),
-        ProposeError::NoCoordinator(error) => return versions::no_coordinator(error),
+        ProposeError::NoCoordinator(error) => {
+            let not_written = matches!(error, NoCoordinator::Unreachable(_));
+            return Problem { not_written, ..versions::no_coordinator(error) };
+        }
+        ProposeError::Unconfirmed(cause) => {
+            let title = "the channel may have been changed".to_owned();
+            let hint = error.hint().map(str::to_owned);
+            return Problem { title, hint, not_written: false, ..to_problem(cause) };
+        }
         ProposeError::NoContent(_) => (StatusCode::GONE, "content-missing"),
         ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
         ProposeError::Refused { .. }
@@ -244,6 +272,8 @@ fn to_problem(error: ProposeError) -> Problem {
     let mut problem = Problem::of(status, code, "the channel was not changed");
     problem.hint = error.hint().map(str::to_owned);
     problem.needs_approval = matches!(error, ProposeError::Unapproved(_));
+    problem.not_written =
+        matches!(error, ProposeError::Unreachable { .. } | ProposeError::Stopped(_));
     problem.detail(error.to_string())
 }
 

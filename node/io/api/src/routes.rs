@@ -113,6 +113,7 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/channels/{ruleset}/{name}", READER, allow(SIGNERS, Path), |method| on(method, channels::read)),
     route(Post, "/v1/channels/{ruleset}/{name}", READER, allow(RELEASERS, Path), |method| on(method, channels::propose)),
     route(Get, "/v1/channels/{ruleset}/{name}/history", READER, allow(SIGNERS, Path), |method| on(method, channels::history)),
+    route(Get, "/v1/channels/{ruleset}/{name}/timeline", READER, allow(SIGNERS, Path), |method| on(method, channels::timeline)),
     route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, allow(SIGNERS, Path), |method| on(method, channels::rollout)),
     route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, allow(SIGNERS, Path), |method| on(method, surveys::traffic)),
     route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, allow(SIGNERS, Path), |method| on(method, surveys::preview)),

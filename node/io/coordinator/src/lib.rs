@@ -29,9 +29,11 @@ pub mod codec;
 pub mod embedded;
 mod error;
 pub mod etcd;
+mod outage;
 mod record;
 
 pub use error::CoordinatorError;
+pub use outage::Outage;
 pub use record::{
     Leadership, NodeRecord, Registered, Registration, Revision, VersionRecord, WatchEvent,
 };

@@ -31,6 +31,13 @@ pub struct Gate {
 }
 
 impl Gate {
+    pub fn ca_file(&self) -> Option<&str> {
+        match &self.source {
+            Source::Prometheus(server) => server.endpoint.ca_file(),
+            Source::Command(_) => None,
+        }
+    }
+
     /// Returns what all controllers must agree on, which excludes paths, proxies and tokens. It reads `url_file`,
     /// and is a secret. Controllers of different releases compare it, so its form is fixed.
     pub fn definition(&self) -> String {

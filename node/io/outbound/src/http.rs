@@ -29,6 +29,10 @@ impl Endpoint {
         request(table, |_| {}).map(|_| Endpoint(Arc::new(table.clone())))
     }
 
+    pub(crate) fn ca_file(&self) -> Option<&str> {
+        self.0.text("ca_file").ok()?
+    }
+
     /// Reads the current URL without its user and password. The rest is still a secret.
     pub(crate) fn url(&self) -> Option<String> {
         let mut url = read_url(&self.0, "url").ok()??;

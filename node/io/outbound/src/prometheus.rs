@@ -18,7 +18,7 @@ const PLACEHOLDERS: [&str; 4] = ["{{channel}}", "{{version}}", "{{baseline}}", "
 /// A server, and a query with placeholders.
 #[derive(Clone)]
 pub struct Prometheus {
-    endpoint: Endpoint,
+    pub(crate) endpoint: Endpoint,
     template: String,
 }
 

@@ -27,6 +27,10 @@ pub struct Webhook {
 }
 
 impl Webhook {
+    pub fn ca_file(&self) -> Option<&str> {
+        self.endpoint.ca_file()
+    }
+
     /// Parses the setting `webhooks`, and reads the files that it names.
     pub fn parse_all(json: &str) -> Result<Vec<Webhook>, Failure> {
         let keys = [&http::KEYS[..], &["format", "findings"]].concat();

@@ -33,11 +33,13 @@ impl Persist {
         Persist { ticket, replica, core, spool: None }
     }
 
-    /// Returns whether the request holds only directives, kill switches and activation records, all of which
-    /// can be recovered from peers after a crash.
+    /// Returns whether the request holds only directives, kill switches, key lists and activation records, all of
+    /// which can be recovered from peers after a crash.
     pub fn is_recoverable(&self) -> bool {
         let replica = self.replica.iter().all(|write| match write {
-            cairn_gossip::Write::Notice { kind, .. } => *kind == Notice::KILL,
+            cairn_gossip::Write::Notice { kind, .. } => {
+                matches!(*kind, Notice::KILL | Notice::KEYS)
+            }
             cairn_gossip::Write::Channel { .. } => true,
             _ => false,
         });

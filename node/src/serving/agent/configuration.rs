@@ -8,6 +8,7 @@ use cairn_agent::agent::{self, AgentConfig, Defects, Limits};
 use cairn_api::{ApiConfig, ApiError};
 use cairn_cli::output;
 use cairn_client::keys;
+use cairn_outbound::gate::Gates;
 use cairn_outbound::webhook::Webhook;
 use cairn_ruleset::key::SecretKey;
 use cairn_ruleset::scope::Scope;
@@ -17,7 +18,7 @@ use cairn_servers::{Layout, Server};
 use cairn_store::KEYS_LIST;
 use cairn_trust::directory;
 use cairn_trust::tls::{
-    CertificateFiles, CredentialError, CredentialFiles, Credentials, HttpsServer,
+    CertificateFiles, CertificateSet, CredentialError, CredentialFiles, Credentials, HttpsServer,
 };
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -169,10 +170,11 @@ fn agent_config(
         gates,
     } = check(&args, settings)?;
     let coordinator = open(coordinator, &state_dir)?;
+    let certificates = certificates(&args, &credentials, &webhooks, &gates);
     let has_files = servers.iter().any(|server| !matches!(server.layout, Layout::None));
     Ok(AgentConfig {
         state_dir,
-        name: args.name.unwrap_or_else(host_name),
+        name: args.name.unwrap_or_else(cairn_agent::telemetry::host_name),
         scope: Scope { zone: args.zone, shard: args.shard },
         labels: args.label,
         gossip_listen: args.gossip,
@@ -183,6 +185,7 @@ fn agent_config(
         expects_hosts: !args.allow_no_hosts,
         trust,
         credentials,
+        certificates,
         controller,
         controller_file,
         api: None,
@@ -207,6 +210,35 @@ fn agent_config(
         metrics: None,
         defects,
     })
+}
+
+/// Returns every configured certificate file.
+fn certificates(
+    args: &Args,
+    credentials: &CredentialFiles,
+    webhooks: &[Webhook],
+    gates: &Gates,
+) -> Vec<CertificateSet> {
+    let named = |setting: &str, path: Option<&PathBuf>| Some((setting.to_owned(), path?.clone()));
+    let set = |chain, authorities| CertificateSet { chain, authorities, ..Default::default() };
+    let ([etcd_cert, etcd_ca], pki) = (args.coordinator.certificates(), credentials.pki.as_ref());
+    let gossip = set(
+        named("tls_cert", pki.map(|files| &files.certificate)),
+        named("tls_ca", pki.map(|files| &files.authority)),
+    );
+    let mut all = vec![
+        set(named("etcd_cert_file", etcd_cert), named("etcd_ca_file", etcd_ca)),
+        set(named("api_cert", args.api_cert.as_ref()), None),
+        CertificateSet { skips_leaf: true, ..gossip },
+        cairn_agent::telemetry::certificates(),
+    ];
+    let webhooks = webhooks.iter().map(|one| ("webhooks", &one.name, one.ca_file()));
+    let gates = gates.iter().map(|(name, one)| ("gates", name, one.ca_file()));
+    all.extend(webhooks.chain(gates).map(|(table, name, path)| {
+        set(None, path.map(|path| (format!("{table}.{name}.ca_file"), path.into())))
+    }));
+    all.retain(|set| set.chain.is_some() || set.authorities.is_some());
+    all
 }
 
 /// Selects the API's certificate: the configured files, or the cluster's on a non-loopback address.
@@ -244,12 +276,4 @@ fn required<T>(value: Option<T>, setting: &str, expected: &str) -> Result<T, Fai
 pub(in crate::serving) fn missing_setting(setting: &str, expected: &str) -> Failure {
     Failure::usage(format!("the setting {setting} is missing"))
         .hint(format!("set it to {expected}"))
-}
-
-fn host_name() -> String {
-    // Most shells set this variable without exporting it.
-    let exported = std::env::var("HOSTNAME").ok();
-    let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
-    let mut names = exported.into_iter().chain(host()).map(|name| name.trim().to_owned());
-    names.find(|name| !name.is_empty()).unwrap_or_else(|| "agent".to_owned())
 }

@@ -19,7 +19,9 @@ use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::health::{Finding, Severity, by_cause};
+use cairn_types::status::Readiness;
 use cairn_types::text::{plural, sanitize_lines};
+use hyper::Method;
 use serde::Serialize;
 
 use super::agent;
@@ -29,6 +31,9 @@ const EXAMPLES: &str = "Examples:
   cairn doctor                    # check settings, keys, disk, agent, clock, members and etcd
   cairn doctor -o json            # print the cause and fix of each finding as JSON
   cairn doctor --config new.toml  # check a configuration before an agent uses it";
+
+/// The check that is listed only while the agent is not ready.
+const READY: &str = "ready";
 
 /// Diagnose problems on this host and suggest fixes
 #[derive(Debug, clap::Args)]
@@ -153,6 +158,12 @@ async fn check_agent(args: &Args, settings: &Settings) -> (Vec<Check>, Vec<Findi
             let request = async { node.client()?.read::<Channels>("/v1/channels").await };
             let records = request.await.map(|list| list.channels).unwrap_or_default();
             let (mut checks, warnings) = fleet::run(&status, &records);
+            let request = async {
+                node.client()?.send(Method::GET, "/readyz?verbose", &[], Default::default()).await
+            };
+            let readiness =
+                request.await.ok().and_then(|one| serde_json::from_slice(&one.body).ok());
+            checks.extend(readiness.as_ref().and_then(unready));
             let credentials =
                 agent::check(&args.agent, settings).ok().map(|checked| checked.credentials);
             checks.extend(network::run(&status, credentials).await);
@@ -165,6 +176,12 @@ async fn check_agent(args: &Args, settings: &Settings) -> (Vec<Check>, Vec<Findi
             ([Check::from_failure("agent", failure)].into_iter().chain(rest).collect(), Vec::new())
         }
     }
+}
+
+/// Says why the agent is not ready. That is no finding, because a new host waits for its first release.
+fn unready(readiness: &Readiness) -> Option<Check> {
+    let failed = readiness.checks.iter().find(|one| one.required && !one.ok)?;
+    Some(Check::skipped(READY, format!("/readyz fails for {}: {}", failed.name, failed.detail)))
 }
 
 /// Returns the local address of an agent with these settings.
@@ -196,6 +213,9 @@ fn dedup_findings(checks: Vec<Check>) -> Vec<Check> {
 
 fn text(findings: usize, checks: &[Check], warnings: &[Finding]) -> String {
     let mut lines = vec![match findings {
+        0 if checks.iter().any(|one| one.check == READY) => {
+            "No findings, but the agent is not ready.".to_owned()
+        }
         0 if warnings.iter().all(|one| one.severity == Severity::Warning) => {
             "No problems found.".to_owned()
         }

@@ -48,8 +48,12 @@ fn describe(members: &[&MemberStatus], paths: &[Path]) -> Check {
         String::new()
     };
     let connected = members.iter().filter(|member| member.connected).count();
+    let unreachable = match &with(Path::Unreachable)[..] {
+        [] => String::new(),
+        names => format!(", but not {}", name_list(names)),
+    };
     let found = format!(
-        "this host can dial {} of {}{sample}, and the agent is connected to {connected}",
+        "this host can dial {} of {}{sample}{unreachable}, and the agent is connected to {connected}",
         working + small.len(),
         plural(paths.len(), "member")
     );
@@ -78,7 +82,11 @@ mod tests {
             ..MemberStatus::default()
         };
         for (paths, is_finding, text) in [
-            ([Path::Working, Path::Unreachable], false, "can dial 1 of 2 members (a sample of 3)"),
+            (
+                [Path::Working, Path::Unreachable],
+                false,
+                "can dial 1 of 2 members (a sample of 3), but not control",
+            ),
             ([Path::Unreachable, Path::Unreachable], false, "can dial 0 of 2 members"),
             (
                 [Path::Working, Path::SmallFramesOnly],

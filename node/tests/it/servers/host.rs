@@ -245,6 +245,25 @@ fn a_full_disk_holds_a_staged_rollout_only_beyond_max_failing() {
 
 #[test]
 #[ignore = "needs root and unshare"]
+fn a_new_operators_rollback_reaches_a_host_with_a_full_disk() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let (first, second, file) = pair_with_a_full_disk(home.path());
+    let (keys, own) = (home.path().join("keys"), home.path().join("night"));
+    let (keys, own) = (keys.display(), own.display());
+    first.run(&format!("keys add {keys} night --role operator --out {own}/operator.key")).ok();
+    first.run(&format!("keys send {keys}")).ok();
+    first.run(&format!("rollback --keys {own} --reason full --timeout 30s")).ok();
+    let pays = second.run(&["eval", "pay", "--context", "{\"level\":9}"]).ok().text();
+    assert!(pays.contains("{\"coins\":9}"), "{pays}");
+
+    let saved = file.with_file_name("state/keys.list");
+    fs::remove_file(file).unwrap();
+    until(|| fs::read(&saved).ok() == fs::read(home.path().join("keys/keys.list")).ok());
+}
+
+#[test]
+#[ignore = "needs root and unshare"]
 fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
     let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();

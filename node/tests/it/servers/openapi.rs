@@ -83,6 +83,7 @@ fn every_route_and_response_is_documented() {
         ("GET", "/v1/channels/{ruleset}/{name}", hunt, "", 200),
         ("POST", "/v1/channels/{ruleset}/{name}", hunt, "", 428),
         ("GET", "/v1/channels/{ruleset}/{name}/history", &format!("{hunt}/history"), "", 200),
+        ("GET", "/v1/channels/{ruleset}/{name}/timeline", &format!("{hunt}/timeline"), "", 200),
         ("GET", "/v1/channels/{ruleset}/{name}/rollout", &format!("{hunt}/rollout"), "", 200),
         ("GET", "/v1/channels/{ruleset}/{name}/traffic", &format!("{hunt}/traffic"), "", 200),
         (

@@ -2,10 +2,10 @@
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::receiver::Receiver;
-use cairn_harness::{Process, slot};
+use cairn_harness::slot;
 use serde_json::json;
 
-use super::fixture::{Cli, Cluster, NO_GAMES, PROD, Role, eventually, exit};
+use super::fixture::{Cluster, NO_GAMES, PROD, Role, eventually, exit};
 
 /// Waits until `rollout status` at an agent prints all `parts`.
 async fn await_status(cluster: &Cluster, agent: usize, parts: &[&str]) -> Result<()> {
@@ -23,22 +23,6 @@ fn replace(cluster: &Cluster, file: &str, text: &str) -> Result<()> {
     Ok(std::fs::rename(cluster.path("next"), cluster.path(file))?)
 }
 
-/// Starts a Prometheus that scrapes the targets in `targets.json`, and returns it with its URL.
-async fn prometheus(cluster: &Cluster) -> Result<(Process, String)> {
-    let program = std::env::var_os("CAIRN_PROMETHEUS")
-        .context("CAIRN_PROMETHEUS is not set: `cargo xtask tools` prints its value")?;
-    let discovery = json!({"files": ["targets.json"], "refresh_interval": "1s"});
-    let job = json!({"job_name": "games", "scrape_interval": "1s", "file_sd_configs": [discovery]});
-    replace(cluster, "prometheus.yml", &json!({"scrape_configs": [job]}).to_string())?;
-    let mut process = Cli::new(program).dir(cluster.path("")).spawn(
-        "--config.file=prometheus.yml --storage.tsdb.path=tsdb --web.listen-address=127.0.0.1:0 \
-         --scrape.discovery-reload-interval=100ms",
-    )?;
-    let line = process.until_stderr("Listening on").await?;
-    let address = line.split_whitespace().find_map(|word| word.strip_prefix("address="));
-    Ok((process, format!("http://{}", address.context("Prometheus logged no address")?)))
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and Prometheus"]
 async fn breach_rolls_back_and_is_announced_although_the_leader_is_killed() -> Result<()> {
@@ -46,7 +30,8 @@ async fn breach_rolls_back_and_is_announced_although_the_leader_is_killed() -> R
     const CANARY: usize = 2;
     let (mut cluster, receiver) = (Cluster::with_etcd(&[]).await?, Receiver::start()?);
     receiver.respond(503);
-    let (_prometheus, url) = prometheus(&cluster).await?;
+    let (_prometheus, address) = crate::monitoring::prometheus(&cluster, "games").await?;
+    let url = format!("http://{address}");
     let query = r#"cairn_active_version_info{channel="{{channel}}",version="{{version}}",node=~"{{canaries}}"} / 4"#;
     let gate = |name: &str, query: &str| {
         format!(

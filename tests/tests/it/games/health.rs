@@ -26,7 +26,10 @@ async fn start_game(cluster: &Cluster) -> Result<Game> {
 }
 
 /// Crashes and restarts the game of node-1 until `check` succeeds.
-async fn crash_until(cluster: &Cluster, check: impl AsyncFn() -> Result<()>) -> Result<()> {
+pub(super) async fn crash_until(
+    cluster: &Cluster,
+    check: impl AsyncFn() -> Result<()>,
+) -> Result<()> {
     eventually(async || {
         start_game(cluster).await?.0.abort();
         await_games(cluster, 0).await?;

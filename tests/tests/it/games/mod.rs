@@ -3,6 +3,7 @@
 mod gates;
 mod health;
 mod loading;
+mod on_call;
 mod preview;
 mod repair;
 mod reports;

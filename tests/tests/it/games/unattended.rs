@@ -1,13 +1,24 @@
 //! Releases that nobody watches: the manual's script, a controller's restart, and flags that no version has.
 
 use anyhow::{Context, Result, ensure};
-use cairn_harness::{files, http, slot};
+use cairn_harness::{Cli, files, http, slot};
 
 use super::{Game, RULES, await_evaluations, cluster_with_baseline, publish};
 use crate::control::fixture::{Cluster, PROD, Role, assert_contains, exit};
 
 const PAGE: &str = include_str!("../../../../docs/unattended.md");
 const TEST: &str = "test \"loot\" {\n on = open\n trigger = { level = 10 }\n fired = [loot]\n}\n";
+
+/// Returns the command that runs one of the page's scripts.
+fn script(cluster: &Cluster, name: &str) -> Result<Cli> {
+    let script = PAGE.split("```").find_map(|block| block.strip_prefix(&format!("sh {name}\n")));
+    files::write(cluster.path(name), script.context("the page has no script")?);
+    std::fs::create_dir(cluster.path("bin"))?;
+    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_cairn-under-test"), cluster.path("bin/cairn"))?;
+    let path = format!("{}:{}", cluster.path("bin").display(), std::env::var("PATH")?);
+    let job = cluster.cli(0)?.program("bash").arg(name).env("PATH", path);
+    Ok(job.env("STEPS", "100%").env("BAKE", "1s").env("EVALUATIONS", "10"))
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs jq and git"]
@@ -20,13 +31,7 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
         cluster.cli(0)?.program("git").args("-C next -c user.name=a -c user.email=a@example.com");
     git.ok("init").await?;
     git.ok("commit --allow-empty -m first").await?;
-    let script = PAGE.split("```").find_map(|block| block.strip_prefix("sh release.sh\n"));
-    files::write(cluster.path("release.sh"), script.context("the page has no script")?);
-    std::fs::create_dir(cluster.path("bin"))?;
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_cairn-under-test"), cluster.path("bin/cairn"))?;
-    let path = format!("{}:{}", cluster.path("bin").display(), std::env::var("PATH")?);
-    let job = cluster.cli(0)?.program("bash").arg("release.sh").env("PATH", path);
-    let job = job.env("STEPS", "100%").env("BAKE", "1s").env("EVALUATIONS", "10");
+    let job = script(&cluster, "release.sh")?;
     assert_contains(&job.exits(exit::USAGE, "next 2.0.0 test").await?, &["uncommitted"])?;
     let edit = async |old, new| {
         files::write(cluster.path("next/hunt.rules.hcl"), RULES.replace(old, new));
@@ -75,6 +80,33 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     let output = harmful.wait().await?.try_exits(exit::ROLLED_BACK)?.stdout;
     ensure!(output.contains("result: harmful") && !output.contains("once more"), "{output}");
     job.exits(exit::USAGE, "next 3.0.0 test").await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs jq"]
+async fn the_second_job_promotes_only_a_finished_and_newer_version() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = cluster_with_baseline(&[]).await?;
+    cluster.add(Role::SeedsOnly, &["hunt/test"], &[]).await?;
+    let job = script(&cluster, "promote.sh")?.args("hunt/test hunt/prod");
+    job.exits(exit::CONFLICT, "early").await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    cluster.release("hunt/test", "1.0.0").await?;
+    let cli = cluster.cli(0)?;
+    cli.ok("rollout 2.0.0 --channel hunt/test --steps 100% --bake 1h --reason test").await?;
+    job.exits(exit::CONFLICT, "unfinished").await?;
+    cli.ok("rollout promote --all --channel hunt/test --reason test").await?;
+
+    let mut game = Game::connect(&cluster, 0)?;
+    let promotion = job.spawn("tested")?;
+    game.await_version("2.0.0").await?;
+    game.play(0..10);
+    game.0.idle();
+    promotion.exits(exit::OK).await?;
+    job.ok("again").await?;
+    cli.ok("rollback --channel hunt/test --reason test").await?;
+    job.exits(exit::CONFLICT, "older").await?;
+    cluster.assert_serves(0, PROD, "2.0.0").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

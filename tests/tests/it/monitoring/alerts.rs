@@ -28,6 +28,9 @@ const UNREACHABLE: &str = r#"cairn_blocked{kind="coordinator_unreachable"}"#;
 const STALLED: &str = r#"cairn_blocked{kind="rollout_stalled"}"#;
 const EXPIRING: &str = r#"cairn_blocked{kind="certificate_expiring"}"#;
 const NO_KEY: &str = r#"cairn_blocked{kind="no_controller_key"}"#;
+const FINISHED: &str = r#"cairn_game_requests_total{channel="hunt/prod",state="finished"}"#;
+const FAILED: &str = r#"cairn_game_requests_total{channel="hunt/prod",state="failed"}"#;
+const ROLLOUT: &str = r#"cairn_rollout_running{channel="hunt/prod"}"#;
 const REPLACEMENT: &str = r#"cairn_node_info{fleet="a",pod="replacement"}"#;
 const EXPIRY: &str = "cairn_certificate_expiry_timestamp_seconds";
 /// Wildcard for every series of a node.
@@ -72,6 +75,13 @@ fn cases() -> Vec<Case> {
         (node, finding(Code::SeedUnreachable), "1", at + 2..at + 6),
         (node, "cairn_members", "0", at + 2..at + 6),
     ];
+    // Each agent's finished and failed requests a minute, during the fault.
+    let requests = |finished: usize, failed: usize| {
+        let rise = |name, rate: usize| LONG.map(move |at| -> Fault {
+            (AGENTS, name, (rate * (at - LONG.start)).to_string().leak(), at..MINUTES + 1)
+        });
+        Vec::from_iter(rise(FINISHED, finished).chain(rise(FAILED, failed)))
+    };
     vec![
         ("healthy", vec![], &[]),
         ("nothing is scraped", vec![(FLEET, ALL, STALE, LONG), (OTHER, ALL, STALE, LONG)], &["NoMetrics"]),
@@ -128,6 +138,13 @@ fn cases() -> Vec<Case> {
         ("a finding with an alert of its own", [down(AGENTS), vec![(&FLEET[..1], finding(Code::MemberDown), "2", LONG)]].concat(), &["AgentsDown"]),
         ("a host that is not scraped is down", vec![(FLEET, finding(Code::MemberDown), "1", LONG)], &["Warnings"]),
         ("a game is gone", vec![(FLEET, finding(Code::GameGone), "1", LONG)], &["GameWarnings"]),
+        ("a wrong clock", vec![(FLEET, finding(Code::ClockOffset), "1", LONG)], &["ClockOffset"]),
+        ("a clock that is corrected at boot", vec![(FLEET, finding(Code::ClockOffset), "1", 10..12)], &[]),
+        ("a certificate for etcd", vec![listed(Code::CertificateRenewal)], &["Warnings"]),
+        ("requests fail", requests(50, 20), &["RequestsFailing"]),
+        ("a few requests fail", requests(1_000, 20), &[]),
+        ("a quiet service fails", vec![(AGENTS, FAILED, "2", 10..MINUTES + 1)], &[]),
+        ("requests fail in a rollout", [requests(50, 20), vec![(FLEET, ROLLOUT, "1", 8..32)]].concat(), &[]),
         ("a diverged node", vec![(FLEET, finding(Code::Diverged), "1", LONG)], &["Warnings"]),
         ("a match postpones a reload", vec![(FLEET, finding(Code::ReloadPending), "1", LONG)], &["ServersNotUpdated"]),
     ]
@@ -140,14 +157,16 @@ fn series(node: &str, faults: &[Fault]) -> Vec<Value> {
         false => (r#"cairn_node_info{fleet="a"}"#, "7"),
     };
     let ones = ["up", info, "cairn_ready", "cairn_coordinator_reachable", "cairn_has_leader"];
-    let zeros = [REJECTED, UNREACHABLE, STALLED, EXPIRING, NO_KEY].into_iter().chain([
-        "cairn_is_leader",
-        "cairn_disk_full",
-        "cairn_not_durable",
-        "cairn_events_set_aside",
-        "cairn_automatic_rollbacks_total",
-        "cairn_consumer_gaps_total",
-    ]);
+    let zeros = [REJECTED, UNREACHABLE, STALLED, EXPIRING, NO_KEY, FINISHED, FAILED, ROLLOUT]
+        .into_iter()
+        .chain([
+            "cairn_is_leader",
+            "cairn_disk_full",
+            "cairn_not_durable",
+            "cairn_events_set_aside",
+            "cairn_automatic_rollbacks_total",
+            "cairn_consumer_gaps_total",
+        ]);
     let others = [
         (GENERATION, generation),
         (DESIRED, generation),
@@ -198,6 +217,46 @@ fn each_fault_fires_only_its_alerts_once() -> Result<()> {
     promtool("check rules --lint-fatal input", &std::fs::read_to_string(&rules)?)?;
     let tests: Vec<Value> = cases().iter().map(test).collect();
     promtool("test rules input", &json!({"rule_files": [rules], "tests": tests}).to_string())
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn one_alert_names_the_hosts_in_its_description() -> Result<()> {
+    let constant = |series: String| json!({"series": series, "values": "1x20"});
+    let input = ["a", "b"].map(|name| {
+        let node = format!(r#"job="cairn",instance="{name}""#);
+        [
+            format!(r#"cairn_node_info{{{node},name="{name}",fleet="f"}}"#),
+            format!("cairn_disk_full{{{node}}}"),
+            format!(r#"cairn_findings{{{node},code="clock_offset",severity="warning"}}"#),
+            format!(r#"cairn_finding_host_info{{{node},code="clock_offset",host="pod-7"}}"#),
+        ]
+        .map(constant)
+    });
+    let alert = |name, severity, summary, description| {
+        let labels = json!({"job": "cairn", "fleet": "f", "severity": severity});
+        let annotations = json!({"summary": summary, "description": description});
+        json!({"eval_time": "9m", "alertname": name, "exp_alerts": [{"exp_labels": labels, "exp_annotations": annotations}]})
+    };
+    let alerts = [
+        alert(
+            "CairnDiskFull",
+            "critical",
+            "2 Cairn agent(s) have a full disk.",
+            "On a, b. They refuse events and new versions. `cairn status` names them. Free space on the volume of the \
+             state directory, or lower `event_log`. The agents resume without a restart.",
+        ),
+        alert(
+            "CairnClockOffset",
+            "warning",
+            "The clocks of 1 Cairn host(s) are wrong by more than a minute.",
+            "On pod-7. Timers and scheduled values begin at the wrong time there. `cairn status` gives each offset. \
+             Repair the time synchronization; the agents need no restart.",
+        ),
+    ];
+    let test = json!({"interval": "1m", "input_series": input.concat(), "alert_rule_test": alerts});
+    let file = json!({"rule_files": [monitoring_file("alerts.yaml")], "tests": [test]});
+    promtool("test rules input", &file.to_string())
 }
 
 /// Only one node lists the findings, and every other metric is healthy. Each alert must name its code.

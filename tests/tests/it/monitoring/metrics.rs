@@ -6,11 +6,20 @@ use anyhow::{Context, Result, ensure};
 use cairn_harness::{http, slot};
 use serde_json::{Value, json};
 
-use super::{monitoring_file, promtool};
-use crate::control::fixture::{Cluster, NO_GAMES, PROD, Role, assert_contains, eventually, items};
+use super::{dashboard_queries, monitoring_file, promtool};
+use crate::control::fixture::{Cluster, NO_GAMES, PROD, Role, assert_contains, eventually};
 
 const CONTROLLER: usize = 0;
 const AGENT: usize = 1;
+/// The prefixes of metrics that have samples only with games, findings or changes.
+const GAME_METRICS: [&str; 6] = [
+    "cairn_game_",
+    "cairn_evaluations_",
+    "cairn_evaluation_errors",
+    "cairn_rule_",
+    "cairn_change_",
+    "cairn_finding_host",
+];
 
 async fn start() -> Result<Cluster> {
     let mut cluster = Cluster::embedded().await?;
@@ -53,20 +62,11 @@ async fn await_samples(cluster: &Cluster, agent: usize, samples: &[&str]) -> Res
     .await
 }
 
-/// Returns the dashboard's queries, with Grafana's variables replaced.
-fn dashboard_queries() -> Result<Vec<String>> {
-    let dashboard: Value =
-        serde_json::from_slice(&std::fs::read(monitoring_file("dashboard.json"))?)?;
-    let mut queries = Vec::new();
-    for panel in items(&dashboard["panels"]) {
-        ensure!(panel["datasource"]["uid"] == "${datasource}", "{panel}");
-        for target in items(&panel["targets"]) {
-            let query = target["expr"].as_str().context("a target without a query")?;
-            queries.push(query.replace("$__rate_interval", "5m").replace("$fleet", ".*"));
-        }
-    }
-    ensure!(!queries.is_empty(), "the dashboard has no queries");
-    Ok(queries)
+/// Returns the dashboard's queries about agents. `games::on_call` has the games that the others need.
+fn agent_queries() -> Result<Vec<String>> {
+    let mut all = dashboard_queries()?;
+    all.retain(|query| !GAME_METRICS.iter().any(|name| query.contains(name)));
+    Ok(all)
 }
 
 fn metric_names(text: &str) -> BTreeSet<&str> {
@@ -84,7 +84,7 @@ async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
     let status = cluster.status(CONTROLLER).await?;
     let generation = cluster.generation(PROD).await?;
     let queries =
-        std::fs::read_to_string(monitoring_file("alerts.yaml"))? + &dashboard_queries()?.join(" ");
+        std::fs::read_to_string(monitoring_file("alerts.yaml"))? + &agent_queries()?.join(" ");
     for (agent, role, is_leader) in [(CONTROLLER, "controller", 1), (AGENT, "agent", 0)] {
         let fleet = &status["fleet"];
         let samples = [
@@ -105,8 +105,11 @@ async fn metrics_track_fleet_and_cover_alerts_and_dashboard() -> Result<()> {
         );
         let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         let samples = samples.join("\n");
-        let missing: Vec<_> =
+        let mut missing: Vec<_> =
             metric_names(&queries).difference(&metric_names(&samples)).copied().collect();
+        missing.retain(|name| {
+            !(GAME_METRICS.iter().any(|one| name.starts_with(one)) && text.contains(name))
+        });
         ensure!(missing.is_empty(), "the {role} does not export {missing:?}");
         for kinds in
             queries.split("cairn_blocked{").skip(1).filter_map(|rest| rest.split('"').nth(1))
@@ -151,7 +154,7 @@ async fn promtool_accepts_the_metrics_and_every_dashboard_query_has_a_result() -
         }
     }
     let has_result = |query| json!({"eval_time": "5m", "expr": format!("absent({query})")});
-    let checks: Vec<Value> = dashboard_queries()?.iter().map(has_result).collect();
+    let checks: Vec<Value> = agent_queries()?.iter().map(has_result).collect();
     let test = json!({"interval": "1m", "input_series": input, "promql_expr_test": checks});
     promtool("test rules input", &json!({"tests": [test]}).to_string())
 }

@@ -1,8 +1,30 @@
-//! The pages of the fleet's finding codes, from the manual's tables.
+//! The pages of the fleet's finding codes and alerts, from the manual's tables.
 
 use cairn_types::health::Code;
 
 const MANUAL: &str = include_str!("../../../../../docs/troubleshooting.md");
+
+const ALERTS: &str = include_str!("../../../../../docs/monitoring-reference.md");
+
+/// Returns the name of each alert, with its severity, condition and action.
+pub(super) fn alerts() -> impl Iterator<Item = (&'static str, [&'static str; 3])> {
+    ALERTS.lines().filter_map(|line| {
+        let (name, rest) = line.strip_prefix("| `")?.strip_suffix(" |")?.split_once("` | ")?;
+        let cells = Vec::from_iter(rest.split(" | ")).try_into().ok()?;
+        name.starts_with("Cairn").then_some((name, cells))
+    })
+}
+
+/// Returns an alert's condition, and its page in Markdown.
+pub(super) fn alert_page(name: &str) -> Option<(String, String)> {
+    let (name, [severity, condition, action]) =
+        alerts().find(|one| one.0.eq_ignore_ascii_case(name))?;
+    let (condition, action) = (without_links(condition), without_links(action));
+    let page = format!(
+        "# {name} ({severity})\n\nCondition: {condition}.\n\nAction: {action}.\n\nThe manual has more, in docs/monitoring-reference.md.\n"
+    );
+    Some((condition, page))
+}
 
 /// Returns a finding's cause, and its page in Markdown.
 pub(super) fn page(code: Code) -> Option<(String, String)> {
@@ -29,6 +51,15 @@ fn without_links(mut text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_alert_has_a_page() {
+        let rules = include_str!("../../../../../helm/cairn/monitoring/alerts.yaml");
+        let names =
+            Vec::from_iter(rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")));
+        assert_eq!(Vec::from_iter(alerts().map(|(name, _)| name)), names);
+        assert!(alert_page("cairndiskfull").unwrap().1.starts_with("# CairnDiskFull (critical)"));
+    }
 
     #[test]
     fn every_finding_has_a_page_without_links() {

@@ -79,7 +79,12 @@ fn check(known: &Kills, channel: &str, name: &str) -> Result<(), Failure> {
         return Err(Failure::usage(message).hint(unchecked));
     }
     let hint = param_hint(known, name).unwrap_or_else(|| {
-        format!("{}; {unchecked}", suggest::hint(name, names.iter().map(String::as_str)))
+        let param = if subject == "a rule" {
+            "; to undo a parameter's plain value, run `cairn rollback`"
+        } else {
+            ""
+        };
+        format!("{}; {unchecked}{param}", suggest::hint(name, names.iter().map(String::as_str)))
     });
     Err(Failure::usage(format!("no {missing} `{name}` in the version live on {channel}"))
         .hint(hint))

@@ -1,7 +1,5 @@
 //! The conditions that block a rollout or a rollback, each with its remedy.
 
-use std::time::Duration;
-
 use crate::archive::identity;
 use crate::fleet::supply::Supply;
 use cairn_bundle::value::instant_text;
@@ -15,10 +13,6 @@ use crate::fleet::election::Election;
 use crate::host::Certificate;
 use crate::rollout::Rollouts;
 
-/// The earliest warning before a certificate expires.
-const EXPIRY_WARNING_MAX: Duration = Duration::from_secs(14 * 24 * 3_600);
-/// A certificate is reported in the last fifth of its lifetime. Automatic renewal usually happens before.
-const EXPIRY_WARNING_DIVISOR: u64 = 5;
 const BREAK_GLASS: &str = "`cairn rollback --break-glass --reason TEXT` still works";
 
 fn blocker(kind: BlockerKind, cause: String, fix: impl Into<String>) -> Blocker {
@@ -154,18 +148,11 @@ pub(crate) fn locked_out(channel: &str, hosts: &str) -> Blocker {
 }
 
 /// Returns a blocker if the certificate has expired or is about to.
-pub(crate) fn certificate(
-    Certificate { not_before, not_after }: Certificate,
-    time_ms: u64,
-) -> Option<Blocker> {
-    let lifetime = not_after.saturating_sub(not_before);
-    let warning = (lifetime / EXPIRY_WARNING_DIVISOR).min(EXPIRY_WARNING_MAX.as_secs());
-    let left = not_after.saturating_sub(time_ms / 1_000);
-    (left <= warning).then(|| {
-        let at = instant_text(i64::try_from(not_after.saturating_mul(1_000)).unwrap_or(i64::MAX));
-        let verb = if left == 0 { "expired" } else { "expires" };
+pub(crate) fn certificate(certificate: Certificate, time_ms: u64) -> Option<Blocker> {
+    certificate.is_expiring(time_ms).then(|| {
+        let expiry = expiry_text(certificate.not_after, time_ms);
         let cause = format!(
-            "this node's TLS certificate {verb} at {at}; peers reject a node without a valid one"
+            "this node's TLS certificate {expiry}; peers reject a node without a valid one"
         );
         blocker(
             BlockerKind::CertificateExpiring,
@@ -173,6 +160,12 @@ pub(crate) fn certificate(
             "renew the --tls-cert file; the agent reloads it within 30 s",
         )
     })
+}
+
+/// Returns `expires at TIME`, or `expired at TIME`.
+pub(super) fn expiry_text(not_after: u64, time_ms: u64) -> String {
+    let at = instant_text(i64::try_from(not_after.saturating_mul(1_000)).unwrap_or(i64::MAX));
+    format!("{} at {at}", if not_after <= time_ms / 1_000 { "expired" } else { "expires" })
 }
 
 #[cfg(test)]

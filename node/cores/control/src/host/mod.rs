@@ -1,10 +1,12 @@
 //! The control plane's read-only interface to its host.
 
 pub(crate) mod channel;
+pub mod clock;
 pub(crate) mod deviation;
 pub mod disk;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_core::files::{Integrity, Reloaders};
@@ -16,8 +18,14 @@ use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::reader::{Connections, ReaderState};
 use cairn_types::requests::RequestRecord;
+use cairn_types::schedule::Schedule;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
+
+/// The earliest warning before a certificate expires.
+const EXPIRY_WARNING_MAX: Duration = Duration::from_secs(14 * 24 * 3_600);
+/// A certificate is reported in the last fifth of its lifetime. Automatic renewal usually happens before.
+const EXPIRY_WARNING_DIVISOR: u64 = 5;
 
 /// The shell's state. All calls are cheap reads from memory.
 pub trait Host {
@@ -126,6 +134,16 @@ pub trait Host {
         Vec::new()
     }
 
+    /// Returns the configured certificates besides that for gossip, each with the setting that names its file.
+    fn certificates(&self) -> Vec<(String, Certificate)> {
+        Vec::new()
+    }
+
+    /// Returns the timers and scheduled values of a version, once the node has read them.
+    fn schedule(&self, _version: Digest) -> Option<Arc<Schedule>> {
+        None
+    }
+
     /// Returns the key list in effect.
     fn key_list(&self) -> Notice;
 
@@ -155,6 +173,8 @@ pub struct Facts {
     pub certificate: Option<Certificate>,
     /// The wall clock in milliseconds since the Unix epoch.
     pub time_ms: u64,
+    /// See [`clock::ClockJudge::offset_ms`].
+    pub clock_offset_ms: i64,
     /// The age of the current epoch by the wall clock, if peers agree with that clock.
     pub epoch_age: Option<Duration>,
     /// The serial of the key list, if a `controller.key` was revoked after the current epoch was signed.
@@ -174,4 +194,13 @@ impl Facts {
 pub struct Certificate {
     pub not_before: u64,
     pub not_after: u64,
+}
+
+impl Certificate {
+    /// Returns whether it has expired, or should have been renewed by now.
+    pub(crate) fn is_expiring(self, time_ms: u64) -> bool {
+        let lifetime = self.not_after.saturating_sub(self.not_before);
+        let warning = (lifetime / EXPIRY_WARNING_DIVISOR).min(EXPIRY_WARNING_MAX.as_secs());
+        self.not_after.saturating_sub(time_ms / 1_000) <= warning
+    }
 }

@@ -47,13 +47,24 @@ impl Control {
     }
 
     /// Returns the findings of the last [`Control::status`], unless this node is still learning of its fleet.
+    /// They call this node by its name.
     pub fn findings(&self, now: Time) -> Option<&[Finding]> {
         (!self.is_discovering(now)).then_some(&self.findings)
     }
 
-    /// Returns whether the shell should call [`Control::status`], although nobody has asked for it.
+    /// Returns whether the shell should call [`Control::status`], although nobody has asked for it. An agent
+    /// does so only while its own games are in trouble, to know when that began.
     pub fn are_findings_due(&self, now: Time) -> bool {
-        self.profile.role != NodeRole::Agent && now.since(self.findings_at) >= FINDINGS_PERIOD
+        let is_watching = self.profile.role != NodeRole::Agent
+            || self.has_game_trouble()
+            || self.had_game_trouble;
+        is_watching && now.since(self.findings_at) >= FINDINGS_PERIOD
+    }
+
+    fn has_game_trouble(&self) -> bool {
+        let mut games = self.own.usage.iter().flat_map(|usage| &usage.games);
+        games.any(|one| one.stuck_on.is_some())
+            || self.own.games.iter().any(|one| one.troubles().next().is_some())
     }
 
     pub fn set_fingerprints(&mut self, fingerprints: Fingerprints) {
@@ -152,11 +163,16 @@ impl Control {
             due: replica.channels().map(due).collect(),
             awaits_hosts: self.startup.discovery.awaits_any_host(),
             killed_names: self.kills.registers().count(),
+            onsets: &self.onsets,
+            schedule: &|version| host.schedule(version),
             time_ms: facts.time_ms,
         });
-        self.onsets.apply(&mut all, facts.time_ms);
+        let is_complete = !self.is_discovering(now);
+        self.onsets.apply(&mut all, is_complete, facts.time_ms);
+        self.findings_at = now;
+        self.had_game_trouble = self.has_game_trouble();
         if self.profile.role != NodeRole::Agent {
-            (self.findings, self.findings_at) = (all.clone(), now);
+            self.findings = all.iter().map(|one| with_own_name(one, &status.name)).collect();
         }
         status.set_findings(all);
     }
@@ -201,6 +217,20 @@ impl Control {
             score => self.overloaded_since.or((score >= begin).then_some(now)),
         };
         self.overloaded_since.is_some_and(|since| now.since(since) >= OVERLOAD_GRACE)
+    }
+}
+
+/// Returns a finding for readers who do not know which agent has reported it.
+fn with_own_name(finding: &Finding, name: &str) -> Finding {
+    let named = |text: &str| {
+        let replace =
+            |text: String, noun| text.replace(&format!("this {noun}"), &format!("{noun} {name}"));
+        ["agent", "node", "controller"].into_iter().fold(text.to_owned(), replace)
+    };
+    Finding {
+        message: named(&finding.message),
+        next_step: named(&finding.next_step),
+        ..finding.clone()
     }
 }
 

@@ -158,6 +158,8 @@ pub struct Control {
     /// A controller's last findings, and their time.
     findings: Vec<Finding>,
     findings_at: Time,
+    /// Whether this node's games were in trouble then.
+    had_game_trouble: bool,
     /// The last [`Input::Hosts`], [`Input::FormerMembers`] and [`Input::Aggregator`].
     event_hosts: Option<Vec<Member>>,
     former_members: BTreeSet<NodeId>,
@@ -218,6 +220,7 @@ impl Control {
             leaders: Leaders::default(),
             findings: Vec::new(),
             findings_at: Time::ZERO,
+            had_game_trouble: false,
             event_hosts: Some(Vec::new()),
             former_members: BTreeSet::new(),
             aggregator: None,

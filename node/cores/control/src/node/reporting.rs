@@ -125,6 +125,11 @@ impl Control {
             disk_full: facts.cannot_store(),
             disk_hung: facts.disk_hung,
             is_overloaded,
+            clock_offset_ms: facts.clock_offset_ms,
+            expiring_certificates: (host.certificates().into_iter())
+                .filter(|(_, certificate)| certificate.is_expiring(facts.time_ms))
+                .map(|(setting, certificate)| (setting, certificate.not_after))
+                .collect(),
             diverged: findings::diverged(replica),
             refusals: self.refusals(now),
             reinstated_keys: facts.reinstated_keys.clone(),

@@ -91,6 +91,10 @@ pub(crate) struct Report {
     pub(crate) is_overloaded: bool,
     /// See [`Replica::freezes_count`]. Not reported before 0.8.
     pub(crate) freezes_count: u32,
+    /// See [`Facts::clock_offset_ms`](crate::Facts::clock_offset_ms). Not reported before 0.11, like the next field.
+    pub(crate) clock_offset_ms: i64,
+    /// The expiry, in seconds since the Unix epoch, of each certificate that is due for renewal, by its setting.
+    pub(crate) expiring_certificates: BTreeMap<String, u64>,
 
     // Its view of the fleet.
     /// `None` if the node has no coordinator.

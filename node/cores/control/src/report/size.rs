@@ -61,6 +61,7 @@ impl Report {
                 && (self.game_zones.pop().is_some()
                     || self.unserved_channels.pop().is_some()
                     || self.controller.dialable.pop().is_some()
+                    || self.expiring_certificates.pop_last().is_some()
                     || self.diverged.pop().is_some()
                     || self.controller.disagreements.pop_last().is_some()
                     || self.overrides.pop().is_some()

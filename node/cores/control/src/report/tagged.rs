@@ -34,6 +34,8 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.sparse_column(16, &mut report.rollouts, |part| &mut part.uptimes);
     visitor.sparse_column(17, &mut counts, |counts| &mut counts.hangs);
     visitor.sparse_column(18, &mut report.rollouts, |part| &mut part.services);
+    visitor.field(19, &mut report.clock_offset_ms);
+    visitor.field(20, &mut report.expiring_certificates);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

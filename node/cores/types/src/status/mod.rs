@@ -454,7 +454,7 @@ pub struct LogStatus {
 ///
 /// Ready means that every configured channel has a last-good version loaded, never that the
 /// coordinator is reachable.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Readiness {
     /// Whether reads are served on every configured channel.
     pub ready: bool,
@@ -463,7 +463,7 @@ pub struct Readiness {
 }
 
 /// One line of `readyz?verbose`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
     /// The subject of the check: `channel treasure_hunt/prod`, `coordinator`, `store`.
     pub name: String,

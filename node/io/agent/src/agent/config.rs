@@ -55,6 +55,8 @@ pub struct AgentConfig {
     pub trust: Keyring,
     /// The TLS credentials that prove cluster membership.
     pub credentials: CredentialFiles,
+    /// The configured certificates, whose expiry becomes a finding.
+    pub certificates: Vec<cairn_trust::tls::CertificateSet>,
     /// Signs epochs and rollout steps while this node is the leader. If no node has this key, epochs never
     /// expire and staged rollouts stay at their first step.
     pub controller: Option<Arc<SecretKey>>,
@@ -118,6 +120,7 @@ impl AgentConfig {
             expects_hosts: true,
             trust,
             credentials,
+            certificates: Vec::new(),
             controller: None,
             controller_file: None,
             coordinator: Some(coordinator),

@@ -12,7 +12,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 
-use super::state::encode_gauges;
+use super::state::{encode_gauges, escape};
 
 /// Reads the live table at each scrape.
 #[derive(Clone, Debug, Default)]
@@ -119,8 +119,7 @@ fn encode_durations(encoder: &mut DescriptorEncoder, channels: &[Channel]) -> fm
                 }
             }
             buckets.push((f64::MAX, pending));
-            // The encoder writes label values as they are, and a game chooses its program's name.
-            let program = program.replace('\\', "\\\\").replace('"', "\\\"");
+            let program = escape(program);
             let labels = [("channel", &**name), ("program", &*program), ("version", &**version)];
             metric.encode_family(&labels)?.encode_histogram::<NoLabelSet>(
                 sum,

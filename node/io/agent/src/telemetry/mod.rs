@@ -25,6 +25,7 @@ pub use trace::{set_remote_parent, traceparent};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairn_trust::tls::CertificateSet;
 use opentelemetry::trace::TracerProvider;
 use opentelemetry_sdk::trace::SdkTracerProvider;
 use thiserror::Error;
@@ -83,6 +84,28 @@ static EXPORTS_SPANS: AtomicBool = AtomicBool::new(false);
 /// Returns whether [`init`] has enabled the export of spans.
 pub fn exports_spans() -> bool {
     EXPORTS_SPANS.load(Ordering::Relaxed)
+}
+
+/// Returns this machine's name, or `agent` if it has none.
+#[must_use]
+pub fn host_name() -> String {
+    // Most shells set this variable without exporting it.
+    let exported = std::env::var("HOSTNAME").ok();
+    let host = || std::fs::read_to_string("/proc/sys/kernel/hostname").ok();
+    let mut names = exported.into_iter().chain(host()).map(|name| name.trim().to_owned());
+    names.find(|name| !name.is_empty()).unwrap_or_else(|| "agent".to_owned())
+}
+
+/// Returns the certificate files of the span exporter.
+#[must_use]
+pub fn certificates() -> CertificateSet {
+    let environment = settings::Environment::from_process();
+    let file = |name: &str| {
+        let path = environment.exporter(name).filter(|_| exports_spans())?;
+        Some((format!("OTEL_EXPORTER_OTLP_{name}"), path.into()))
+    };
+    let (chain, authorities) = (file("CLIENT_CERTIFICATE"), file("CERTIFICATE"));
+    CertificateSet { chain, authorities, skips_leaf: false }
 }
 
 /// Parses a filter in `RUST_LOG` syntax. An empty filter means `info`.

@@ -120,7 +120,10 @@ impl Environment {
 
     /// The SDK's own detectors neither decode values nor let `OTEL_SERVICE_NAME` take precedence.
     fn resource(&self, warnings: &mut Vec<String>) -> BTreeMap<String, String> {
+        let host = super::host_name();
         let mut resource = BTreeMap::from([
+            ("service.instance.id".to_owned(), format!("{host}:{}", std::process::id())),
+            ("host.name".to_owned(), host),
             ("service.name".to_owned(), "cairn".to_owned()),
             ("service.version".to_owned(), env!("CARGO_PKG_VERSION").to_owned()),
         ]);

@@ -3,11 +3,13 @@
 //! They are encoded from one snapshot, so that a series disappears when its label becomes obsolete, and a
 //! scrape never sees half of an update.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use cairn_types::health::{Code, Finding};
 use cairn_types::status::{ChannelStatus, Progress, Rejection, is_reload_fault};
+use cairn_types::timeline::Kind;
 use cairn_types::traffic::ProgramRuns;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
@@ -16,6 +18,9 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::metrics::gauge;
+
+/// Maximum number of hosts that have a series for one code of findings.
+const HOSTS_MAX: usize = 5;
 
 /// A snapshot of a node's control plane.
 #[derive(Debug, Default)]
@@ -29,7 +34,11 @@ pub(crate) struct NodeState {
     /// The channels that this node serves.
     pub(crate) served: Vec<ChannelStatus>,
     /// The latest generation of each served channel; on a controller, of every channel of the fleet.
-    pub(crate) desired: Vec<(String, u64)>,
+    /// The flag is set during a staged rollout.
+    pub(crate) desired: Vec<(String, u64, bool)>,
+    /// On a controller, the times of each channel's latest changes.
+    pub(crate) changes: BTreeMap<String, BTreeMap<(Kind, String), u64>>,
+    pub(crate) clock_offset_ms: i64,
     /// Each webhook, with its numbers of queued and of dropped messages.
     pub(crate) webhooks: Vec<(String, usize, u64)>,
     pub(crate) findings: Vec<Finding>,
@@ -60,7 +69,35 @@ impl Collector for State {
             let metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             ConstGauge::new(i64::from(value)).encode(metric)?;
         }
+        let help =
+            "How far this host's clock is ahead of its peers'; 0 unless that exceeds a minute.";
+        let metric =
+            encoder.encode_descriptor("clock_offset_seconds", help, None, MetricType::Gauge)?;
+        ConstGauge::new(state.clock_offset_ms / 1_000).encode(metric)?;
         encode_webhooks(&mut encoder, &state.webhooks)?;
+        encode_finding_hosts(&mut encoder, &state.findings)?;
+        encode_gauges(
+            &mut encoder,
+            ("rollout_running", "1 during a staged rollout of the channel."),
+            state
+                .desired
+                .iter()
+                .map(|(name, _, runs)| ([("channel", name.as_str())], u64::from(*runs))),
+        )?;
+        let changes = state.changes.iter().flat_map(|(channel, all)| {
+            all.iter()
+                .map(move |((kind, name), ms)| (channel, kind.name(), escape(name), ms / 1_000))
+        });
+        encode_gauges(
+            &mut encoder,
+            (
+                "change_timestamp_seconds",
+                "Time of a release, rollback, kill, or start of a timer or value, in the last day.",
+            ),
+            Vec::from_iter(changes).iter().map(|(channel, kind, name, seconds)| {
+                ([("channel", channel.as_str()), ("kind", kind), ("name", name)], *seconds)
+            }),
+        )?;
         encode_gauges(
             &mut encoder,
             ("findings", "Findings about the fleet that this node lists."),
@@ -98,7 +135,7 @@ impl Collector for State {
         encode_gauges(
             &mut encoder,
             ("desired_generation", "Latest generation of the channel that this node knows."),
-            state.desired.iter().map(|(name, latest)| ([("channel", name.as_str())], *latest)),
+            state.desired.iter().map(|(name, latest, _)| ([("channel", name.as_str())], *latest)),
         )?;
         encode_gauges(
             &mut encoder,
@@ -136,6 +173,27 @@ impl Collector for State {
             }),
         )
     }
+}
+
+/// Escapes a label's value, which the encoder writes as it is.
+pub(super) fn escape(value: &str) -> String {
+    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+/// Encodes a few hosts for each code, which the descriptions of alerts name.
+fn encode_finding_hosts(encoder: &mut DescriptorEncoder, findings: &[Finding]) -> fmt::Result {
+    let mut hosts = BTreeMap::<&str, BTreeSet<String>>::new();
+    for (code, host) in findings.iter().filter_map(|one| Some((&one.code, one.node.as_ref()?))) {
+        let known = hosts.entry(code).or_default();
+        known.extend((known.len() < HOSTS_MAX).then(|| escape(host)));
+    }
+    encode_gauges(
+        encoder,
+        ("finding_host_info", "Always 1, for up to five hosts that have a finding of each code."),
+        hosts
+            .iter()
+            .flat_map(|(code, all)| all.iter().map(|host| ([("code", *code), ("host", host)], 1))),
+    )
 }
 
 fn encode_webhooks(encoder: &mut DescriptorEncoder, all: &[(String, usize, u64)]) -> fmt::Result {

@@ -119,7 +119,7 @@ pub(crate) fn trace_repair(node: &str, peer_name: &str, repair: &Repair, records
     }
 }
 
-/// Marks the trace of a release as failed, with a span for a node's refusal.
+/// Marks the trace of a release as failed, with a span for a node's refusal or the leader's rollback.
 pub(crate) fn trace_refusal(node: &str, context: Option<&str>, code: &str, detail: &str) {
     let span = tracing::info_span!("reject", node, code);
     set_remote_parent(&span, context);

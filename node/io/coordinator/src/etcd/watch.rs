@@ -22,6 +22,7 @@ use super::backoff::Backoff;
 use super::cause::Cause;
 use super::keys::{KeyKind, display_key};
 use super::link::{Connection, Link};
+use crate::Outage;
 use crate::codec::decode;
 use crate::{Revision, WatchEvent};
 
@@ -78,7 +79,7 @@ pub(super) struct Watch {
     /// The keys whose values were reported as corrupt.
     corrupt: BTreeSet<Vec<u8>>,
     history: Option<History>,
-    reachable: bool,
+    outage: Outage,
 }
 
 /// The receiver was dropped.
@@ -98,7 +99,7 @@ impl Watch {
             reported: BTreeMap::new(),
             corrupt: BTreeSet::new(),
             history: None,
-            reachable: true,
+            outage: Outage::default(),
         }
     }
 
@@ -122,8 +123,7 @@ impl Watch {
                 }
                 EndReason::Broken(reason) | EndReason::Unavailable(reason) => reason,
             };
-            if self.reachable {
-                self.reachable = false;
+            if self.outage.observe(&reason, Instant::now()) {
                 self.tx.send(WatchEvent::Unreachable { reason }).await?;
             }
             sleep(backoff.next_delay()).await;
@@ -136,8 +136,7 @@ impl Watch {
             Ok(listed) => listed,
             Err(reason) => return Ok(EndReason::Unavailable(reason)),
         };
-        if !self.reachable {
-            self.reachable = true;
+        if self.outage.end() {
             self.tx.send(WatchEvent::Reachable).await?;
         }
         let restored = self.history.is_some_and(|before| history.regressed(&before));

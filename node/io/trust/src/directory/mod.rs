@@ -39,7 +39,7 @@ pub const SECRET_FILES: &str = "*.key";
 
 const ROOT_PUB: &str = "root.pub";
 const ROOT_KEY: &str = "root.key";
-const KEYS_LIST: &str = "keys.list";
+pub const KEYS_LIST: &str = "keys.list";
 const CLUSTER_KEY: &str = "cluster.key";
 
 pub fn key_file(role: Role) -> &'static str {

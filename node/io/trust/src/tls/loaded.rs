@@ -73,7 +73,8 @@ impl Loaded {
             anchors.map(|anchor| DistinguishedName::in_sequence(&anchor.subject)).collect();
 
         let external = certs.first().filter(|_| files.pki.is_some());
-        let validity = external.and_then(|external| verifier.validity(external.cert.first()?));
+        let validity =
+            external.and_then(|external| super::expiry::validity(external.cert.first()?));
         let (verifier, certs) = (Arc::new(verifier), Arc::new(CertResolver(certs)));
         let tls = |error: rustls::Error| invalid(error.to_string());
         let client = handshake::client(provider.clone(), verifier.clone(), certs.clone());

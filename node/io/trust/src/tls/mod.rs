@@ -25,6 +25,7 @@
 mod any_certificate;
 mod authority;
 mod error;
+mod expiry;
 mod files;
 mod handshake;
 mod https;
@@ -46,6 +47,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 
 pub use error::{CredentialError, HandshakeError};
+pub use expiry::{CertificateSet, NamedFile};
 use files::Contents;
 pub use files::{CredentialFiles, PkiFiles};
 pub(crate) use https::KEY_ALPN;

@@ -4,7 +4,6 @@ use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cairn_bundle::value::instant_text;
-use cairn_control::Certificate;
 use rustls::DistinguishedName;
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
@@ -100,32 +99,6 @@ pub(super) struct PeerVerifier {
 }
 
 impl PeerVerifier {
-    /// Returns the validity period of a certificate. webpki has no accessor for it, but reports the bound
-    /// that a time violates, and checks the time before the issuer.
-    pub(super) fn validity(&self, certificate: &CertificateDer<'_>) -> Option<Certificate> {
-        let certificate = EndEntityCert::try_from(certificate).ok()?;
-        let bound = |seconds| {
-            let (time, usage) =
-                (UnixTime::since_unix_epoch(Duration::from_secs(seconds)), KeyUsage::server_auth());
-            match certificate.verify_for_usage(
-                self.algorithms.all,
-                &[],
-                &[],
-                time,
-                usage,
-                None,
-                None,
-            ) {
-                Err(
-                    webpki::Error::CertNotValidYet { not_before: bound, .. }
-                    | webpki::Error::CertExpired { not_after: bound, .. },
-                ) => Some(bound.as_secs()),
-                _ => None,
-            }
-        };
-        Some(Certificate { not_before: bound(0).unwrap_or(0), not_after: bound(u64::MAX)? })
-    }
-
     /// Verifies that `chain`, leaf first, proves cluster membership.
     pub(super) fn verify(
         &self,

@@ -2,29 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use cairn_bundle::value::instant_text;
 use cairn_games::Trouble;
-use cairn_gossip::Directive;
 use cairn_types::health::{Code, Finding};
 use cairn_types::text::name_list;
 
 use super::Inputs;
+use super::preceding::explain;
 use crate::report::Report;
 
 pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
-    let last_change = |channel: &str| {
-        inputs
-            .records
-            .get(channel)
-            .and_then(|chain| chain.first())
-            .map(describe)
-            .unwrap_or_default()
-    };
     let of_node = |report: &Report| {
         let troubles = troubles(report).map(|(channel, code, text, fix)| {
             let message = format!("{} on {channel}: {text}", report.name);
-            let fix = format!("{fix}{}{}", last_change(channel), overrides(report, channel));
-            Finding::new(code, message, fix).on_channel(channel)
+            let finding = Finding::new(code, message, fix).on_channel(channel);
+            explain(finding.on_node(&report.name), Some(report), inputs)
         });
         let all =
             troubles.chain(loading(report)).chain(deviations(report)).chain(failed_gates(report));
@@ -36,17 +27,18 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     let loops = BTreeMap::from_iter(loops).into_iter().map(|(channel, server)| {
         let message =
             format!("pods on {channel} are in a crash loop; the last to end early was {server}");
-        let fix = format!("read that pod's log{}", last_change(channel));
-        Finding::new(Code::CrashLoop, message, fix).on_channel(channel)
+        explain(
+            Finding::new(Code::CrashLoop, message, "read that pod's log").on_channel(channel),
+            None,
+            inputs,
+        )
     });
     let verdicts = inputs.reports.iter().flat_map(|(_, report)| &report.controller.verdicts);
     let alarms = verdicts.filter_map(|(channel, verdict)| Some((channel, verdict.alarm.as_ref()?)));
     let alarms = BTreeMap::from_iter(alarms).into_iter().map(|(channel, alarm)| {
-        let fix = format!(
-            "read the game's log, and roll back if the version is the cause{}",
-            last_change(channel)
-        );
-        Finding::new(Code::CrashRate, format!("{channel}: {alarm}"), fix).on_channel(channel)
+        let finding =
+            Finding::new(Code::CrashRate, format!("{channel}: {alarm}"), "read the game's log");
+        explain(finding.on_channel(channel), None, inputs)
     });
     loops
         .chain(alarms)
@@ -80,21 +72,6 @@ fn troubles(report: &Report) -> impl Iterator<Item = (&str, Code, String, &'stat
         Some((usage.channel.as_str(), Code::GameStuck, text, fix))
     });
     reported.chain(stuck)
-}
-
-/// Names a channel's latest change, because harm that begins after the bake time is what no canary sees.
-fn describe(Directive { target, actor, time_ms, .. }: &Directive) -> String {
-    let time = instant_text(time_ms.cast_signed());
-    format!("; the channel last changed at {time}, to {}, by {actor}", target.version)
-}
-
-/// Names the running overrides, which change a game's values without any release.
-fn overrides(report: &Report, channel: &str) -> String {
-    let all = report.overrides.iter().filter(|one| one.channel == channel);
-    match &all.map(ToString::to_string).collect::<Vec<_>>()[..] {
-        [] => String::new(),
-        all => format!("; running overrides, which `cairn kill --param` stops: {}", name_list(all)),
-    }
 }
 
 fn loading(report: &Report) -> impl Iterator<Item = Finding> {

@@ -4,22 +4,27 @@ mod approval;
 mod bridges;
 mod divergence;
 mod games;
+mod hosts;
 mod members;
+mod preceding;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use cairn_gossip::notice::NOTICES_MAX;
 use cairn_gossip::{Directive, NodeId, Time};
+use cairn_merkle::Digest;
 use cairn_types::health::{Code, Finding};
 use cairn_types::kills::KillStatus;
+use cairn_types::schedule::Schedule;
 use cairn_types::status::Status;
 use cairn_types::text::name_list;
 
 use crate::command::breaking::AWAITS_MEMBERS;
 use crate::report::Report;
-use crate::timing::ELECTION_GRACE;
+use crate::timing::{ELECTION_GRACE, FINDINGS_PERIOD};
 
 /// Everything from which the findings follow.
 pub(crate) struct Inputs<'a> {
@@ -39,6 +44,9 @@ pub(crate) struct Inputs<'a> {
     pub(crate) awaits_hosts: bool,
     /// The number of names that have ever been killed, on all channels.
     pub(crate) killed_names: usize,
+    pub(crate) onsets: &'a Onsets,
+    /// See [`Host::schedule`](crate::Host::schedule).
+    pub(crate) schedule: &'a dyn Fn(Digest) -> Option<Arc<Schedule>>,
     pub(crate) time_ms: u64,
 }
 
@@ -48,6 +56,7 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(members::findings(inputs));
     all.extend(inputs.status.findings.iter().cloned());
     all.extend(games::findings(inputs));
+    all.extend(inputs.reports.iter().flat_map(|(_, one)| hosts::findings(one, inputs.time_ms)));
     all.extend(divergence::findings(&inputs.reports));
     all.extend(super::disagreement::findings(&inputs.reports));
     all.extend(bridges::findings(&inputs.reports));
@@ -120,20 +129,45 @@ fn ignored_kill(kill: &KillStatus) -> Option<Finding> {
 
 /// The start times of the current findings.
 #[derive(Debug, Default)]
-pub(crate) struct Onsets(BTreeMap<Subject, u64>);
+pub(crate) struct Onsets {
+    /// Each time, and whether this node was watching then. Otherwise the finding may be much older.
+    known: BTreeMap<Subject, (u64, bool)>,
+    /// The time at which this node last knew all the findings.
+    watched_ms: Option<u64>,
+}
 
 /// A code, a node and a channel.
 type Subject = (String, Option<String>, Option<String>);
 
+fn subject(finding: &Finding) -> Subject {
+    (finding.code.clone(), finding.node.clone(), finding.channel.clone())
+}
+
 impl Onsets {
-    /// Sets each finding's start time, unless it has one.
-    pub(crate) fn apply(&mut self, all: &mut [Finding], time_ms: u64) {
-        let earlier = std::mem::take(&mut self.0);
+    fn of(&self, subject: &Subject, time_ms: u64) -> (u64, bool) {
+        let is_watching =
+            |ms: u64| u128::from(ms.abs_diff(time_ms)) <= 6 * FINDINGS_PERIOD.as_millis();
+        self.known
+            .get(subject)
+            .copied()
+            .unwrap_or((time_ms, self.watched_ms.is_some_and(is_watching)))
+    }
+
+    /// Returns the time at which a finding began, if this node saw that. It always sees those about its own games.
+    fn witnessed(&self, finding: &Finding, is_own: bool, time_ms: u64) -> Option<u64> {
+        let (since_ms, was_watching) = self.of(&subject(finding), time_ms);
+        (was_watching || is_own).then_some(since_ms)
+    }
+
+    /// Sets each finding's start time, unless it has one. `is_complete`: the node has learned of its fleet.
+    pub(crate) fn apply(&mut self, all: &mut [Finding], is_complete: bool, time_ms: u64) {
+        let mut known = BTreeMap::new();
         for one in all.iter_mut().filter(|one| one.since_ms == 0) {
-            let subject = (one.code.clone(), one.node.clone(), one.channel.clone());
-            one.since_ms = earlier.get(&subject).copied().unwrap_or(time_ms);
-            self.0.insert(subject, one.since_ms);
+            let onset = self.of(&subject(one), time_ms);
+            one.since_ms = onset.0;
+            known.insert(subject(one), onset);
         }
+        *self = Onsets { known, watched_ms: is_complete.then_some(time_ms) };
     }
 }
 

@@ -1,7 +1,11 @@
 use cairn_games::GameHealth;
+use cairn_gossip::rollout::RolloutAction;
+use cairn_types::health::Severity;
+use cairn_types::schedule::Item;
 use cairn_types::status::{MemberState, MemberStatus, RELOAD_PENDING_CODE, Rejection, StoppedHost};
 
 use super::*;
+use crate::command::{ROLLOUT, fixture::History};
 use crate::report::{ChannelReport, Divergence, LEVEL, PodLoop, Reachability};
 
 /// A healthy fleet of a controller, `n0`, and three agents.
@@ -10,6 +14,9 @@ struct Fleet {
     reports: Vec<Report>,
     records: BTreeMap<&'static str, Vec<Directive>>,
     leaders: Option<Vec<String>>,
+    onsets: Onsets,
+    schedule: Schedule,
+    time_ms: u64,
 }
 
 impl Fleet {
@@ -22,7 +29,15 @@ impl Fleet {
             ..Report::default()
         };
         let reports = (0..4).map(report).collect();
-        Fleet { status: Status::default(), reports, records: BTreeMap::new(), leaders: None }
+        Fleet {
+            status: Status::default(),
+            reports,
+            records: BTreeMap::new(),
+            leaders: None,
+            onsets: Onsets::default(),
+            schedule: Schedule::default(),
+            time_ms: 9_000,
+        }
     }
 
     fn findings(&self) -> Vec<Finding> {
@@ -35,7 +50,9 @@ impl Fleet {
             due: BTreeMap::new(),
             awaits_hosts: false,
             killed_names: 0,
-            time_ms: 9_000,
+            onsets: &self.onsets,
+            schedule: &|_| Some(Arc::new(self.schedule.clone())),
+            time_ms: self.time_ms,
         })
     }
 
@@ -149,8 +166,8 @@ fn an_older_member_is_a_problem_only_on_a_channel_that_it_cannot_read() {
     let problem = Some("a game is in a crash loop".into());
     fleet.reports[2].games =
         vec![GameHealth { channel: "h/p".into(), problem, ..Default::default() }];
-    let change = format!("to {}, by {}", directive.target.version, directive.actor);
-    assert!(fleet.findings()[1].next_step.ends_with(&change));
+    let release = format!("after the release of {}", directive.target.version);
+    assert!(fleet.findings()[1].next_step.contains(&release));
 }
 
 #[test]
@@ -180,7 +197,7 @@ fn none_or_two_leaders_must_outlast_a_failover() {
         leaders.observe(Some(vec!["n0".to_owned(); count]), now);
         fleet.leaders = leaders.settled(now).map(<[String]>::to_vec);
         let mut all = fleet.findings();
-        onsets.apply(&mut all, ms);
+        onsets.apply(&mut all, true, ms);
         all.iter().map(|one| format!("{} {}", one.code, one.since_ms)).collect::<String>()
     };
     for (count, ms) in [(2, 1_000), (2, 25_000), (1, 26_000), (1, 60_000), (0, 61_000), (2, 62_000)]
@@ -225,4 +242,89 @@ fn the_limit_of_killed_names_is_a_plain_warning_from_three_quarters_on() {
     let warning = kill_limit(768).unwrap();
     assert_eq!(warning.severity, cairn_types::health::Severity::Warning);
     assert!(warning.message.starts_with("768 of at most 1024 names"), "{}", warning.message);
+}
+
+#[test]
+fn a_wrong_clock_and_a_certificate_are_plain_warnings_that_name_their_host() {
+    let mut fleet = Fleet::new();
+    assert_eq!(fleet.lines(), [""; 0]);
+    fleet.reports[1].clock_offset_ms = 7_199_600;
+    fleet.reports[2].expiring_certificates = [("etcd_cert_file".to_owned(), 5)].into();
+    assert_eq!(
+        fleet.lines(),
+        [
+            "clock_offset: the clock of n1 is 2h ahead of its peers', so timers and scheduled values begin early there",
+            "certificate_renewal: a certificate for etcd_cert_file on n2 expired at 1970-01-01T00:00:05.000Z",
+        ]
+    );
+    assert!(fleet.findings().iter().all(|one| one.severity == Severity::Warning));
+}
+
+/// Returns the next step for a crash loop on `n1` that begins at `minute`. `n1` serves `version`.
+fn after_crashes(
+    history: &History,
+    version: u8,
+    items: &[Item],
+    minute: u64,
+    is_watched: bool,
+) -> String {
+    let mut fleet = Fleet::new();
+    let chain = history.record.iter().flat_map(|record| &record.chain);
+    fleet
+        .records
+        .insert("hunt/prod", chain.map(|one| Directive::decode(&one.body).unwrap()).collect());
+    fleet.reports[1].channels = vec![ChannelReport {
+        active_digest: Some(Digest([version; 32])),
+        ..ChannelReport::idle("hunt/prod")
+    }];
+    fleet.reports[1].games = vec![GameHealth {
+        channel: "hunt/prod".into(),
+        problem: Some("it crashes".into()),
+        ..GameHealth::default()
+    }];
+    (fleet.schedule.items, fleet.time_ms) = (items.to_vec(), minute * 60_000);
+    fleet.onsets.apply(&mut [], is_watched, fleet.time_ms - 5_000);
+    let mut first = fleet.findings();
+    fleet.onsets.apply(&mut first, true, fleet.time_ms);
+    fleet.time_ms += 5 * 3_600_000;
+    let later = fleet.findings().remove(0).next_step;
+    assert_eq!(later, first[0].next_step, "the text does not follow the clock");
+    later
+}
+
+#[test]
+fn a_crash_names_a_timer_only_if_that_began_shortly_before() {
+    let timer = Item::every("night", 3_600_000, 1_800_000);
+    let items = [timer.clone(), Item::value("spawns", (i64::MIN, i64::MAX), Some(&timer))];
+    let step =
+        |minute, is_watched| after_crashes(&History::released(2), 2, &items, minute, is_watched);
+    assert_eq!(
+        step(62, true),
+        "read the game's log; this came 2m after the start of timer night, spawns = 2 at 1970-01-01T01:00:00Z \
+         (to stop it: `cairn kill --param spawns --channel hunt/prod --reason TEXT`); and after the release of 2 at \
+         1970-01-01T00:00:00Z by ci (to undo it: `cairn rollback --channel hunt/prod --from 2 --reason TEXT`)"
+    );
+    for (minute, is_watched) in [(85, true), (119, true), (62, false)] {
+        assert!(!step(minute, is_watched).contains("night"), "{minute} {is_watched}");
+    }
+}
+
+#[test]
+fn a_crash_names_the_release_of_its_own_hosts_version() {
+    let mut history = History::released(2);
+    history.stage(3, ROLLOUT);
+    let behind = after_crashes(&history, 2, &[], 9, true);
+    assert!(
+        behind.ends_with(
+            "release of 2 at 1970-01-01T00:00:00Z by ci, which this host serves instead of 3"
+        ),
+        "{behind}"
+    );
+    history.leader_step(RolloutAction::RollBack);
+    let restored = after_crashes(&history, 2, &[], 9, true);
+    assert!(
+        restored.contains("release of 2 at 1970-01-01T00:00:00Z by ci (to undo it"),
+        "{restored}"
+    );
+    assert!(!after_crashes(&History::released(1), 1, &[], 9, true).contains("rollback"));
 }

@@ -153,14 +153,14 @@ impl Alarm {
         let Alarm { cause, usual, counts, .. } = self;
         let is_inherited = counts.crashed >= 2 && !self.is_normal(*counts);
         (is_inherited || self.versions(subject).contains(&cause.version)).then(|| {
+            let comparison = match usual.ended() {
+                0 => "and no run had ended".to_owned(),
+                ended => format!("against {} of {ended}", usual.crashed),
+            };
+            let (crashed, ended, verb) = (counts.crashed, counts.ended(), cause.symptom.verb());
             format!(
-                "{} of {} runs of {} have {}, against {} of {} on version",
-                counts.crashed,
-                counts.ended(),
-                cause.program,
-                cause.symptom.verb(),
-                usual.crashed,
-                usual.ended()
+                "{crashed} of {ended} runs of {} have {verb}, {comparison} on version",
+                cause.program
             )
         })
     }

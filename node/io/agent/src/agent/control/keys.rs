@@ -10,7 +10,7 @@ use cairn_control::records::authority;
 use cairn_control::records::key_list::{Grants, LostRevocations};
 use cairn_control::records::kill::Kill;
 use cairn_gossip::{ChannelRecord, Epoch, Input, Notice, Time, Verify as _};
-use cairn_store::{KEYS_LIST, Store};
+use cairn_store::{KEYS_LIST, Store, StoreError};
 use cairn_trust::directory;
 use cairn_trust::identity::{
     Verifier, epoch_age, epoch_revocations, sign_directive_body, sign_epoch,
@@ -37,6 +37,8 @@ pub(crate) struct Keys {
     reloaded_at: Time,
     /// The current key list is not in the state directory yet.
     is_unsaved: bool,
+    /// The same for `lost`.
+    is_lost_unsaved: bool,
     lost: LostRevocations,
     /// See [`LostRevocations::reinstated`].
     reinstated: Vec<String>,
@@ -74,6 +76,7 @@ impl Keys {
             controller_file,
             reloaded_at: Time::ZERO,
             is_unsaved: false,
+            is_lost_unsaved: false,
             lost,
             reinstated,
             epoch: of_kind(Notice::EPOCH).next().cloned(),
@@ -100,12 +103,7 @@ impl Keys {
             KeyListOutcome::Taken | KeyListOutcome::Known => Grants::from(&*before),
         };
         let in_effect = Grants::from(&*self.verifier.keyring());
-        if self.lost.observe(&in_effect, &other) {
-            let text = self.lost.to_string().into_bytes();
-            if let Err(error) = self.store.dir().replace_bounded(LOST_REVOCATIONS, text) {
-                tracing::error!(error = with_sources(&error), "cannot save {LOST_REVOCATIONS}");
-            }
-        }
+        self.is_lost_unsaved |= self.lost.observe(&in_effect, &other);
         self.reinstated = self.lost.reinstated(&in_effect);
         Ok(result)
     }
@@ -117,7 +115,24 @@ impl Keys {
     pub(crate) fn poll(&mut self, fx: &mut Effects) {
         if fx.now().since(self.reloaded_at) >= RELOAD_PERIOD {
             self.reload(fx);
+            if let Err(error) = self.save() {
+                tracing::debug!(error = with_sources(&error), "key list not saved");
+            }
         }
+    }
+
+    /// Writes what the state directory lacks. It waits for the disk, which is acceptable a few times a year.
+    fn save(&mut self) -> Result<(), StoreError> {
+        let dir = self.store.dir();
+        if self.is_unsaved {
+            dir.replace_bounded(KEYS_LIST, self.verifier.list_bytes().to_vec())?;
+            self.is_unsaved = false;
+        }
+        if self.is_lost_unsaved {
+            dir.replace_bounded(LOST_REVOCATIONS, self.lost.to_string().into_bytes())?;
+            self.is_lost_unsaved = false;
+        }
+        Ok(())
     }
 
     /// Reloads `controller.key`. Ignores a file that is missing or being replaced.
@@ -150,12 +165,7 @@ impl Keys {
             fx.input(Input::KeysChanged);
         }
         fx.schedule_report();
-        if self.is_unsaved {
-            // Waits for the disk, which is acceptable a few times a year.
-            (self.store.dir().replace_bounded(KEYS_LIST, self.verifier.list_bytes().to_vec()))
-                .map_err(|error| RenewKeysError::NotSaved { reason: with_sources(&error) })?;
-            self.is_unsaved = false;
-        }
+        self.save().map_err(|error| RenewKeysError::NotSaved { reason: with_sources(&error) })?;
         Ok(KeysResponse { result, serial })
     }
 

@@ -1,6 +1,7 @@
 //! The control plane: the coordinator and its archive, keys, directives, surveys and webhooks.
 
 pub(crate) mod archive;
+pub(crate) mod certificates;
 pub(crate) mod coordination;
 pub(crate) mod election;
 pub(crate) mod keys;

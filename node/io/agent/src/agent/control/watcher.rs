@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::archive::identity::{self, FleetMismatch};
-use cairn_coordinator::{Coordinator, CoordinatorError, NodeRecord, WatchEvent};
+use cairn_coordinator::{Coordinator, CoordinatorError, NodeRecord, Outage, WatchEvent};
 use futures::StreamExt;
 use tokio::sync::{Notify, mpsc};
 
@@ -93,7 +93,7 @@ impl Watcher {
     /// reconnection. Runs before any record is forwarded, so that no version goes live without them.
     async fn check(&self, is_restored: bool) -> Option<Result<(), FleetMismatch>> {
         let Some(archiver) = &self.archiver else { return Some(Ok(())) };
-        let mut was_unreachable = false;
+        let mut outage = Outage::default();
         loop {
             let checked = match archiver.verify_fleet(false).await {
                 Ok(()) if !is_restored => archiver.reconcile_notices().await,
@@ -102,11 +102,12 @@ impl Watcher {
             match checked {
                 Err(ArchiveError::Foreign(foreign)) => return Some(Err(foreign)),
                 Err(ArchiveError::Coordinator(error @ CoordinatorError::Unreachable { .. })) => {
-                    if !std::mem::replace(&mut was_unreachable, true) {
-                        self.report(WatchEvent::Unreachable { reason: error.to_string() }).await?;
+                    let reason = error.to_string();
+                    if outage.observe(&reason, tokio::time::Instant::now()) {
+                        self.report(WatchEvent::Unreachable { reason }).await?;
                     }
                 }
-                _ if was_unreachable => return self.report(WatchEvent::Reachable).await.map(Ok),
+                _ if outage.end() => return self.report(WatchEvent::Reachable).await.map(Ok),
                 // A refusal has been reported, and must not keep releases from working.
                 _ => return Some(Ok(())),
             }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use cairn_control::host::clock::{ClockJudge, origin_ms};
 use cairn_gossip::{Body, NodeId, Replica, Time};
 use cairn_types::clock::wall_ms;
 
@@ -31,23 +32,19 @@ pub(crate) struct Clocks {
     started_ms: BTreeMap<NodeId, i64>,
     /// The same by each peer's last unsolicited reading, with its arrival.
     readings: BTreeMap<NodeId, (i64, Time)>,
-}
-
-/// Returns this agent's start time by a clock that currently reads `time_ms`.
-fn started_ms(time_ms: u64, now: Time) -> i64 {
-    time_ms.cast_signed().saturating_sub(now.as_millis().cast_signed())
+    judge: ClockJudge,
 }
 
 impl Clocks {
     /// Returns how far a peer's clock is ahead of the local one, ignoring network latency.
     pub(crate) fn ahead_ms(&self, node: &NodeId, now: Time) -> Option<i64> {
-        Some(self.started_ms.get(node)?.saturating_sub(started_ms(wall_ms(), now)))
+        Some(self.started_ms.get(node)?.saturating_sub(origin_ms(wall_ms(), now)))
     }
 
     /// Returns the local wall-clock time, unless most peers disagree with it.
     pub(crate) fn trusted_ms(&self, now: Time) -> Option<u64> {
         let now_ms = wall_ms();
-        self.agree_on(started_ms(now_ms, now)).then_some(now_ms)
+        self.agree_on(origin_ms(now_ms, now)).then_some(now_ms)
     }
 
     /// Returns whether at least half of the peers agree with `own_ms`.
@@ -68,7 +65,7 @@ impl Clocks {
         match *body {
             Body::Clock { time_ms } => {
                 let behind_ms = own_ms.saturating_sub(time_ms);
-                let reading = started_ms(time_ms, now);
+                let reading = origin_ms(time_ms, now);
                 // Releases before 0.9 answer no check. But no delay lasts an hour, or repeats itself exactly.
                 let is_repeated =
                     self.readings.insert(node, (reading, now)).is_some_and(|(last, at)| {
@@ -85,12 +82,29 @@ impl Clocks {
                 Some(Body::ClockCheck { asked_ms, time_ms: Some(own_ms) })
             }
             Body::ClockCheck { asked_ms, time_ms: Some(time_ms) } => {
+                let asked = Time::from_millis(asked_ms.min(now.as_millis()));
+                self.judge.on_answer(node, asked, time_ms, origin_ms(own_ms, now), now);
                 let latest_ms = time_ms.saturating_add(now.as_millis().saturating_sub(asked_ms));
-                self.started_ms.insert(node, started_ms(own_ms.clamp(time_ms, latest_ms), now));
+                self.started_ms.insert(node, origin_ms(own_ms.clamp(time_ms, latest_ms), now));
                 None
             }
             _ => None,
         }
+    }
+
+    /// See [`ClockJudge::offset_ms`].
+    pub(crate) fn offset_ms(&self) -> i64 {
+        self.judge.offset_ms()
+    }
+
+    /// Judges the local clock. Returns the check that all connected peers should get now.
+    pub(crate) fn judge(&mut self, replica: &Replica, now: Time) -> Option<Body> {
+        let readings = || {
+            let is_live = |node| replica.member(node).is_some();
+            self.started_ms.iter().filter(|(node, _)| is_live(node)).map(|(_, ms)| *ms).collect()
+        };
+        let is_due = self.judge.poll(origin_ms(wall_ms(), now), readings, now);
+        is_due.then(|| Body::ClockCheck { asked_ms: now.as_millis(), time_ms: None })
     }
 
     pub(crate) fn record_new_link(&mut self, now: Time) {
@@ -186,6 +200,5 @@ mod tests {
         assert!(agree_on(0, &[]) && agree_on(hour, &[0, 0]));
         assert!(!agree_on(hour + 1, &[0]) && !agree_on(0, &[hour + 1, 0, 2 * hour]));
         assert!(agree_on(0, &[0, 2 * hour]), "a tie favors the local clock");
-        assert_eq!(started_ms(5_000, Time::from_millis(2_000)), 3_000);
     }
 }

@@ -204,6 +204,15 @@ impl Peers {
                 self.send_time(member.peer, fx);
             }
         }
+        let offset_ms = self.clocks.offset_ms();
+        if let Some(check) = self.clocks.judge(replica, now).map(Frame::new) {
+            for (member, _) in replica.view().into_iter().filter(|(_, connected)| *connected) {
+                self.send(member.peer, None, Class::Member, &check, fx);
+            }
+        }
+        if self.clocks.offset_ms() != offset_ms {
+            fx.schedule_report();
+        }
     }
 
     /// Reloads the credentials, and closes the links that they no longer accept.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cairn_control::{Facts, Host};
+use cairn_control::{Certificate, Facts, Host};
 use cairn_core::files::{Integrity, Reloaders};
 use cairn_core::{ActivationRecord, StageFault};
 use cairn_gossip::{Notice, Rollout};
@@ -15,9 +15,11 @@ use cairn_types::liveness::Liveness;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::reader::{Connections, ReaderState};
 use cairn_types::requests::RequestRecord;
+use cairn_types::schedule::Schedule;
 use cairn_types::status::{LockedOut, Rejection};
 use cairn_types::traffic::Usage;
 
+use crate::agent::control::certificates::Certificates;
 use crate::agent::control::coordination::Coordination;
 use crate::agent::control::keys::Keys;
 use crate::agent::control::proposals::Proposals;
@@ -33,6 +35,7 @@ use crate::agent::read::activation::Activator;
 use crate::agent::read::kill_switch::KillSwitches;
 use crate::agent::read::probes::Probes;
 use crate::agent::state::disk::Disk;
+use crate::agent::state::schedules::Schedules;
 
 /// The I/O components of an agent, which together implement the control plane's [`Host`].
 pub(super) struct Components {
@@ -50,6 +53,8 @@ pub(super) struct Components {
     pub(super) probes: Probes,
     pub(super) kill_switches: KillSwitches,
     pub(super) keys: Keys,
+    pub(super) certificates: Certificates,
+    pub(super) schedules: Arc<Schedules>,
     pub(super) surveys: Surveys,
     pub(super) coordination: Coordination,
     pub(super) webhooks: Webhooks,
@@ -160,6 +165,14 @@ impl Host for Components {
         self.peers.secrets()
     }
 
+    fn certificates(&self) -> Vec<(String, Certificate)> {
+        self.certificates.validities.clone()
+    }
+
+    fn schedule(&self, version: Digest) -> Option<Arc<Schedule>> {
+        self.schedules.cached(version)
+    }
+
     fn key_list(&self) -> Notice {
         self.keys.list()
     }
@@ -182,6 +195,7 @@ impl Host for Components {
             kills_unwritten: self.kill_switches.has_unwritten(),
             certificate: self.peers.certificate(),
             time_ms: wall_ms(),
+            clock_offset_ms: self.peers.clocks().offset_ms(),
             epoch_age: self
                 .peers
                 .clocks()

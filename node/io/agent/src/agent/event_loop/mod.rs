@@ -51,6 +51,8 @@ struct EventLoop {
     /// Holds staged versions until a peer has sent its kill switches.
     barrier: Barrier<Input>,
     comparison: comparison::Comparison,
+    /// Only controllers fill it.
+    incidents: cairn_control::health::incidents::IncidentLog,
     /// The requests that wait for their receipts to reach the disk.
     receipts: Vec<(Notice, oneshot::Sender<()>)>,
     /// The long polls that wait for the fleet to activate a generation of a channel.
@@ -184,6 +186,7 @@ impl EventLoop {
                 io.peers.links().end_etcd_wait();
             }
             io.keys.poll(fx);
+            io.certificates.poll(now);
             io.coordination.store_versions(fx);
             io.disk.retry_saves();
             io.disk.check_space(fx);
@@ -330,7 +333,7 @@ impl EventLoop {
         // Without a response, an ephemeral agent tries the next controller.
         let rejects_forward = matches!(frame.body, Body::Forward(_))
             && (self.drain.is_some() || !self.io.disk.accepts_events());
-        if rejects_forward || self.io.disk.should_drop(&frame.body) {
+        if rejects_forward || self.io.disk.should_drop(&mut frame.body) {
             if matches!(frame.body, Body::Events { .. }) {
                 self.input(cairn_gossip::Input::EventsDropped);
             }

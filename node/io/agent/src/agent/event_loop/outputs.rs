@@ -10,7 +10,7 @@ use cairn_merkle::Digest;
 use cairn_store::{Persist, TicketId};
 use cairn_trust::identity::blobs_of;
 use cairn_types::clock::wall_ms;
-use cairn_types::keys::{KeyListOutcome, KeysResponse};
+use cairn_types::keys::KeysResponse;
 
 use super::EventLoop;
 use crate::agent::control::archive::Archiver;
@@ -264,11 +264,13 @@ impl EventLoop {
                 self.io.keys.on_new_epoch(notice);
             }
             Notice::RECEIPT => self.answer_receipts(),
-            Notice::KEYS => {
-                if let Err(error) = self.renew_keys(&notice.body) {
-                    tracing::error!(%error, "cannot apply the key list received from peers");
+            Notice::KEYS => match self.renew_keys(&notice.body) {
+                Err(error @ RenewKeysError::NotSaved { .. }) => tracing::warn!("{error}"),
+                Err(error) => {
+                    tracing::error!(%error, "cannot apply the key list received from peers")
                 }
-            }
+                Ok(_) => {}
+            },
             Notice::KILL => {
                 self.io.kill_switches.on_stored(&notice, self.control.kills_mut(), &mut self.fx);
                 if let Some((history, register)) =
@@ -285,8 +287,10 @@ impl EventLoop {
     }
 
     pub(super) fn renew_keys(&mut self, list: &[u8]) -> Result<KeysResponse, RenewKeysError> {
+        let before = self.io.keys.list();
         let renewed = self.io.keys.renew(list, &mut self.fx);
-        if renewed.as_ref().is_ok_and(|renewed| renewed.result == KeyListOutcome::Taken) {
+        // A list that cannot be saved is in effect all the same.
+        if self.io.keys.list() != before {
             self.io.coordination.keys_changed(&mut self.control, &mut self.fx);
         }
         renewed

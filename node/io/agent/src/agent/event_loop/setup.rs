@@ -29,6 +29,7 @@ use tokio::task::{JoinError, JoinSet};
 use super::components::Components;
 use super::{EventLoop, Queues};
 use crate::agent::config::AgentConfig;
+use crate::agent::control::certificates::Certificates;
 use crate::agent::control::coordination::Coordination;
 use crate::agent::control::keys::Keys;
 use crate::agent::control::proposals::Proposals;
@@ -54,6 +55,7 @@ use crate::agent::read::reports::Socket;
 use crate::agent::state::disk::Disk;
 use crate::agent::state::kill_history::KillHistory;
 use crate::agent::state::recovery::{self, Opened};
+use crate::agent::state::schedules::Schedules;
 use crate::agent::state::{census_file, floor_file, runs_file};
 use crate::link::{LinkLimits, Links};
 
@@ -165,6 +167,7 @@ pub(in crate::agent) fn launch(
         channels: config.channels.clone(),
         completions: completions.clone(),
         live: live.clone(),
+        schedules: Arc::new(Schedules::new(store.clone(), verifier.clone())),
         games: games.clone(),
         metrics: metrics.clone(),
         coordinator: config.coordinator.clone(),
@@ -280,6 +283,8 @@ pub(in crate::agent) fn launch(
             retention,
             uploads: Uploads::default(),
             proposals: Proposals::default(),
+            certificates: Certificates::read(&config.certificates),
+            schedules: shared.schedules.clone(),
             surveys: Surveys::new(live.clone(), stager.clone()),
             activator,
             probes: Probes::new(&config.servers, host),
@@ -336,6 +341,7 @@ pub(in crate::agent) fn launch(
             timers: Timers::default(),
             barrier: Barrier::default(),
             comparison: Default::default(),
+            incidents: Default::default(),
             receipts: Vec::new(),
             activation_waits: Vec::new(),
             drain: None,

@@ -1,9 +1,14 @@
 //! Status, readiness and metrics.
 
 use cairn_control::Host as _;
-use cairn_gossip::Replica;
+use cairn_control::health::changes;
+use cairn_control::health::incidents::{Cause, Change};
+use cairn_gossip::{Directive, Replica};
+use cairn_types::clock::wall_ms;
 use cairn_types::health::Finding;
+use cairn_types::kills::KillStatus;
 use cairn_types::status::{ChannelStatus, Check, DISK_CODE, Readiness, Status};
+use cairn_types::text::sanitize;
 
 use super::EventLoop;
 use crate::telemetry::NodeState;
@@ -58,6 +63,12 @@ impl EventLoop {
             let node = member.node.parse().ok();
             member.clock_ahead_ms =
                 node.and_then(|node| self.io.peers.clocks().ahead_ms(&node, now));
+        }
+        if let Some(findings) = self.control.findings(now).filter(|_| status.controller) {
+            self.incidents
+                .observe(findings, &status.members, wall_ms())
+                .iter()
+                .for_each(log_change);
         }
         status
     }
@@ -129,7 +140,7 @@ impl EventLoop {
 
     /// Sets the gauges. They are computed for each scrape, so they cost nothing in between.
     pub(super) fn update_metrics(&mut self) {
-        let Status { findings, blockers, log, channels, .. } = self.status();
+        let Status { findings, blockers, log, channels, kills, .. } = self.status();
         let (replica, metrics) = (self.core.replica(), &self.shared.metrics);
         let stats = replica.stats();
         metrics.duplicates_total(stats.duplicates + stats.suppressed);
@@ -145,10 +156,15 @@ impl EventLoop {
         metrics.set_disabled_rules(self.control.kills().disabled_count());
         metrics.set_blockers(&blockers);
         metrics.set_certificate_expiry(self.io.peers.certificate().map(|own| own.not_after));
-        metrics.set_state(self.node_state(channels, findings));
+        metrics.set_state(self.node_state(channels, findings, &kills));
     }
 
-    fn node_state(&self, served: Vec<ChannelStatus>, findings: Vec<Finding>) -> NodeState {
+    fn node_state(
+        &self,
+        served: Vec<ChannelStatus>,
+        findings: Vec<Finding>,
+        kills: &[KillStatus],
+    ) -> NodeState {
         let (replica, election) = (self.core.replica(), self.control.election());
         let is_controller = self.shared.coordinator.is_some();
         let is_served = |name: &String| self.shared.channels.contains(name);
@@ -157,7 +173,14 @@ impl EventLoop {
             .filter(|directive| {
                 !directive.deleted && (is_controller || is_served(&directive.channel))
             })
-            .map(|directive| (directive.channel.clone(), directive.generation));
+            .map(|one| (one.channel.clone(), one.generation, one.rollout.is_some()));
+        let changes = replica.channels().filter(|_| is_controller).filter_map(|name| {
+            let chain = replica.channel(name)?.chain.iter();
+            let chain = Vec::from_iter(chain.filter_map(|one| Directive::decode(&one.body).ok()));
+            let schedule =
+                self.io.schedule(chain.first().filter(|one| !one.deleted)?.target.digest);
+            Some((name.to_owned(), changes::latest(&chain, schedule.as_deref(), kills, wall_ms())))
+        });
         let outboxes = self.io.webhooks.outboxes();
         let webhooks =
             outboxes.map(|one| (one.webhook.clone(), one.queue.len(), one.dropped_count));
@@ -169,10 +192,27 @@ impl EventLoop {
             has_leader: election.status().leader.is_some(),
             served,
             findings,
+            clock_offset_ms: self.io.peers.clocks().offset_ms(),
+            changes: changes.collect(),
             desired: desired.collect(),
             webhooks: webhooks.collect(),
             runs: if is_controller { self.control.program_runs(replica) } else { Vec::new() },
         }
+    }
+}
+
+fn log_change(Change { cause, node, text }: &Change) {
+    let host = node.as_deref();
+    match (cause, text) {
+        (Cause::Finding { code, channel }, Some(text)) => {
+            tracing::warn!(code, host, channel = channel.as_deref(), "finding: {}", sanitize(text));
+        }
+        (Cause::Finding { code, channel }, None) => {
+            tracing::info!(code, host, channel = channel.as_deref(), "finding cleared");
+        }
+        (Cause::HostDown, Some(_)) => tracing::warn!(host, "host down"),
+        (Cause::AgentStopped, Some(_)) => tracing::info!(host, "agent stopped"),
+        (_, None) => tracing::info!(host, "host back, or no longer awaited"),
     }
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod propose;
 pub(crate) mod publish;
 pub(crate) mod published;
 pub(crate) mod survey;
+mod timeline;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -86,6 +87,7 @@ pub(crate) struct Shared {
 
     pub(crate) completions: mpsc::UnboundedSender<Completion>,
     pub(crate) live: Arc<LiveTable>,
+    pub(crate) schedules: Arc<super::state::schedules::Schedules>,
     pub(super) games: Arc<Games>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) coordinator: Option<Arc<dyn Coordinator>>,

@@ -12,6 +12,7 @@ use cairn_control::admission::approval::Signers;
 use cairn_control::admission::{ChannelView, Needs, Proposal, Refusal};
 use cairn_control::records::authority;
 use cairn_coordinator::{Coordinator, CoordinatorError};
+use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, Directive, SignedDirective, Verify as _};
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
@@ -21,7 +22,7 @@ use tokio::time::Instant;
 use super::AgentHandle;
 use crate::agent::interface::error::{NoCoordinator, ProposeError};
 use crate::agent::interface::event::Request;
-use crate::telemetry::{ReleaseSpan, set_remote_parent, traceparent};
+use crate::telemetry::{ReleaseSpan, set_remote_parent, trace_refusal, traceparent};
 
 /// Timeouts for a proposed version's content and head to arrive at this node. The version may have just been
 /// published at another controller.
@@ -52,6 +53,7 @@ impl AgentHandle {
         };
         let directive = verifier.directive(&signed).map_err(|fault| refused(fault.to_string()))?;
         let mut release = ReleaseSpan::start(self.name(), &signed, &directive);
+        let is_failure = Kind::of(&directive, None) == Some(Kind::AutomaticRollback);
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let is_scoped = authority::is_scoped(verifier, &signed);
@@ -96,6 +98,9 @@ impl AgentHandle {
             self.ensure_fleet_id(coordinator).await?;
             match coordinator.propose(&channel, revision, record.clone()).await {
                 Err(CoordinatorError::Conflict { .. }) => return Err(conflict(generation)),
+                Err(error @ CoordinatorError::Unreachable { .. }) => {
+                    return Err(ProposeError::Unconfirmed(Box::new(error.into())));
+                }
                 proposed => proposed?,
             };
             record
@@ -106,8 +111,12 @@ impl AgentHandle {
             tracing::info_span!("publish", channel, directive.generation = generation, reason);
         set_remote_parent(&span, Some(release.mark_accepted()));
         let trace = traceparent(&span);
+        if is_failure {
+            trace_refusal(self.name(), trace.as_deref(), "automatic_rollback", &reason);
+        }
         self.request(|reply| Request::Propose { record, channel: channel.clone(), trace, reply })
-            .await??;
+            .await
+            .map_err(|stopped| ProposeError::Unconfirmed(Box::new(stopped.into())))??;
         Ok(generation)
     }
 

@@ -372,6 +372,9 @@ pub enum ProposeError {
     Unreachable { reason: String },
     #[error(transparent)]
     Stopped(#[from] Stopped),
+    /// The write began, and the coordinator or the agent did not confirm it. It may have been applied.
+    #[error(transparent)]
+    Unconfirmed(Box<ProposeError>),
 }
 
 impl From<CoordinatorError> for ProposeError {
@@ -409,6 +412,10 @@ impl ProposeError {
                 "publish it again from the same source, with the same --version and --revision",
             ),
             ProposeError::NoCoordinator(error) => Some(error.hint()),
+            ProposeError::Unconfirmed(_) => Some(
+                "check `cairn history` before you repeat it; a break-glass rollback does not need the \
+                 coordinator: cairn rollback --break-glass",
+            ),
             ProposeError::InUse(_) => Some("remove the channel from these agents' --channel first"),
             ProposeError::Unreachable { .. } | ProposeError::ReadOnly { .. } => Some(
                 "a break-glass rollback does not need the coordinator: cairn rollback --break-glass",

@@ -209,6 +209,9 @@ pub(crate) enum Request {
         refusal: Refusal,
         reply: oneshot::Sender<()>,
     },
+    Incidents {
+        reply: oneshot::Sender<cairn_control::health::incidents::IncidentLog>,
+    },
     Status {
         reply: oneshot::Sender<Status>,
     },

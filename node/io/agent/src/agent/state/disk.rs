@@ -1,8 +1,8 @@
 //! Writes to the store, and handling of a full or hung disk.
 //!
 //! On such a disk the agent keeps serving and stays a member, but does not accept data from peers that it
-//! would have to store. Directives and kill switches are not delayed, because a bad rule may be what fills
-//! the disk: they take effect at once, and are written when the disk works again.
+//! would have to store. Directives, kill switches and the key lists that authorize them are not delayed, because
+//! a bad rule may be what fills the disk: they take effect at once, and are written when the disk works again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -178,7 +178,7 @@ impl Disk {
         self.pace == Pace::Hung && self.full_error.is_none()
     }
 
-    /// Returns whether a directive or a kill switch is in effect that the disk does not have.
+    /// Returns whether a directive, a kill switch or a key list is in effect that the disk does not have.
     pub(crate) fn has_unwritten(&self) -> bool {
         !self.unwritten.is_empty()
     }
@@ -214,29 +214,30 @@ impl Disk {
         fx.schedule_report();
     }
 
-    /// Returns whether to drop a frame that needs a write while writes are paused. Anti-entropy redelivers it.
-    pub(crate) fn should_drop(&self, body: &Body) -> bool {
-        let needs_write = matches!(
-            body,
-            Body::Events { .. }
+    /// Returns whether to drop a frame that needs a write while writes are paused. Anti-entropy redelivers it. A
+    /// response to a repair keeps only the records that cannot wait.
+    pub(crate) fn should_drop(&self, body: &mut Body) -> bool {
+        let is_urgent = |notice: &Notice| matches!(notice.kind, Notice::KILL | Notice::KEYS);
+        let can_wait = |record: &Record| match record {
+            Record::Channel(_) => false,
+            Record::Notice(notice) => !is_urgent(notice),
+            Record::Bundle(_) | Record::Referenced(_) | Record::Head(_) => true,
+        };
+        self.is_paused()
+            && match body {
+                Body::Events { .. }
                 | Body::BlobChunk { .. }
                 | Body::Patch { .. }
-                | Body::RecordResponse { .. }
                 | Body::Gaps { .. }
-                | Body::Evicted(_)
-        );
-        let can_wait = |notice: &Notice| notice.kind != Notice::KILL;
-        let needs_write = needs_write
-            || match body {
-                Body::Notice(notice) => can_wait(notice),
-                Body::Broadcast { records, .. } => records.iter().all(|record| match record {
-                    Record::Channel(_) => false,
-                    Record::Notice(notice) => can_wait(notice),
-                    Record::Bundle(_) | Record::Referenced(_) | Record::Head(_) => true,
-                }),
+                | Body::Evicted(_) => true,
+                Body::Notice(notice) => !is_urgent(notice),
+                Body::Broadcast { records, .. } => records.iter().all(can_wait),
+                Body::RecordResponse { records } => {
+                    records.retain(|record| !can_wait(record));
+                    records.is_empty()
+                }
                 _ => false,
-            };
-        needs_write && self.is_paused()
+            }
     }
 
     pub(crate) fn readiness(&self) -> Check {

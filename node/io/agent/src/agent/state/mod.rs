@@ -9,3 +9,4 @@ pub(crate) mod last_peers;
 pub(crate) mod recovery;
 pub(crate) mod restore;
 pub(crate) mod runs_file;
+pub(crate) mod schedules;
