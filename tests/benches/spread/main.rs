@@ -34,6 +34,8 @@ const PARTS: [&str; 3] = ["idle", "event", "weight"];
 /// remainder would inflate the idle cost, which is subtracted from every other result.
 const SETTLE: Duration = Duration::from_secs(70);
 const IDLE: Duration = Duration::from_secs(15);
+/// For the part `idle` alone, so that periodic work of up to five minutes counts.
+const IDLE_LONG: Duration = Duration::from_secs(300);
 const IDLE_SHORT: Duration = Duration::from_secs(5);
 
 const EVENT_BYTES: [(usize, &str); 2] = [(500, "500 B"), (16_000, "16 KB")];
@@ -134,7 +136,13 @@ async fn compare(
     let started = Instant::now();
     let is_cairn = contenders.iter().all(|fleet| fleet.releases.is_some());
     tokio::time::sleep(if is_cairn { SETTLE } else { IDLE }).await;
-    measure_idle(&mut contenders, started, is_selected("idle").then_some(&mut *table)).await?;
+    let length = match PARTS.map(&is_selected) {
+        [true, false, false] => IDLE_LONG,
+        [true, ..] => IDLE,
+        _ => IDLE_SHORT,
+    };
+    measure_idle(&mut contenders, started, length, is_selected("idle").then_some(&mut *table))
+        .await?;
     if is_selected("event") {
         let rounds = if is_cairn { EVENT_ROUNDS } else { BASELINE_ROUNDS };
         for size in EVENT_BYTES {
@@ -161,10 +169,11 @@ impl Contender {
 async fn measure_idle(
     contenders: &mut [Contender],
     since: Instant,
+    length: Duration,
     table: Option<&mut Table>,
 ) -> Result<()> {
     let initial = costs(contenders, since)?;
-    tokio::time::sleep(if table.is_some() { IDLE } else { IDLE_SHORT }).await;
+    tokio::time::sleep(length).await;
     for ((before, after), fleet) in
         initial.iter().zip(costs(contenders, since)?).zip(&mut *contenders)
     {

@@ -10,11 +10,11 @@ use crate::actions::{Action, buttons};
 use crate::frame;
 use crate::heat::heat_map;
 use crate::parts::{authorship, bar, sentence};
-use crate::traffic;
 use crate::view::{
     Change, Fleet, Health, NodeState, Problem, Propagation, Release, Timestamp, View, Zone, ago,
     format_duration, grouped,
 };
+use crate::{timeline, traffic};
 
 /// Maximum number of nodes named in a list.
 const SHOWN_MAX: usize = 8;
@@ -106,7 +106,7 @@ pub fn page(view: &View, ctx: &PageContext) -> String {
                     div role="status" { (select(&["verdict"])) }
                     (select(&["acts", "deeds"]))
                     div class="columns" {
-                        div { (select(&["troubles", "release", "awaiting", "fleet", "running", "off", "traffic"])) }
+                        div { (select(&["troubles", "release", "awaiting", "fleet", "running", "off", "timeline", "traffic"])) }
                         div { (select(&["history", "news"])) }
                     }
                 }
@@ -178,6 +178,7 @@ pub fn sections(view: &View, ctx: &PageContext) -> Vec<(&'static str, String)> {
         ("awaiting", awaiting_approval(view, ctx)),
         ("running", running_overrides(view, ctx)),
         ("off", kill_switches(view, ctx)),
+        ("timeline", view.timeline.as_ref().map(timeline::section).unwrap_or_default()),
         ("traffic", traffic::section(view)),
         ("history", history(view, ctx)),
         ("news", activity(view)),
@@ -555,7 +556,6 @@ fn history(view: &View, ctx: &PageContext) -> Markup {
     html! {
         section id="history" {
             h2 { "History" }
-            @if let Some(timeline) = &view.timeline { (crate::timeline::markup(timeline)) h3 { "Generations" } }
             @if shown.is_empty() { p class="soft" { "No history yet." } }
             ol class="history" { @for change in shown { (change_item(change, view, ctx)) } }
             @if !rest.is_empty() {

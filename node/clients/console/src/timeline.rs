@@ -14,7 +14,7 @@ const LANES_MAX: usize = 14;
 /// Number of past entries that are listed at once, and of scheduled ones.
 const LISTED: (usize, usize) = (8, 3);
 
-pub(crate) fn markup(timeline: &Timeline) -> Markup {
+pub(crate) fn section(timeline: &Timeline) -> Markup {
     // The page is sent again when it changes, which the clock alone should do only once a minute.
     let now_ms = timeline.now_ms.next_multiple_of(60_000);
     let (past, future) = timeline
@@ -24,7 +24,8 @@ pub(crate) fn markup(timeline: &Timeline) -> Markup {
     let (next, later) = future.split_at(future.len().min(LISTED.1));
     let lanes = lanes(timeline);
     html! {
-        div class="timeline" {
+        section id="timeline" class="timeline" {
+            h2 { "History of the last day, and the next" }
             @for (name, entries) in &lanes {
                 p class="lane" { (name) }
                 svg viewBox=(format!("0 0 {WIDTH} 10")) preserveAspectRatio="none" aria-hidden="true" {

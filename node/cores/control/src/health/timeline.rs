@@ -154,10 +154,10 @@ fn scheduled(
         for item in schedules.get(&step.digest).into_iter().flat_map(|one| &one.items) {
             let periods =
                 Vec::from_iter(item.periods(first_ms, last_ms).take(PERIODS_MAX + 1).map(clip));
-            if periods.is_empty() {
+            let (span, timer) = (clip(item.bounds), item.timer.as_ref());
+            if span.0 >= span.1 {
                 continue;
             }
-            let (span, timer) = (clip(item.bounds), item.timer.as_ref());
             let key = (item.name(), timer.map(|one| (one.name(), one.text())));
             let track = tracks.entry(key).or_insert(Track {
                 item,
@@ -167,7 +167,7 @@ fn scheduled(
             });
             track.span = (track.span.0.min(span.0), track.span.1.max(span.1));
             track.is_frequent |= periods.len() > PERIODS_MAX;
-            track.periods.extend(periods);
+            track.periods.extend(periods.into_iter().filter(|(start, end)| start <= end));
         }
     }
     tracks.into_values().flat_map(|track| track.entries(now_ms)).collect()
