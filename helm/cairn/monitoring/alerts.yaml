@@ -3,7 +3,8 @@
 # Each rule counts the affected nodes per fleet, so one cause raises one alert. `cairn_node_info` supplies the
 # fleet's id, which is empty before the first release and on a node that has never joined. While a DaemonSet pod is
 # replaced, its instance has two such series, so joins take one of them with `topk`. A description names up to
-# five of the nodes; they are not labels, which would raise one alert for each.
+# five of the nodes; they are not labels, which would raise one alert for each. A host that is cut off reports
+# all others as down, so a finding's hosts are those that most nodes name.
 groups:
   - name: cairn.nodes
     rules:
@@ -111,7 +112,7 @@ groups:
         annotations:
           summary: 'The clocks of {{ $value }} Cairn host(s) are wrong by more than a minute.'
           description: >-
-            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code="clock_offset"} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            {{ with printf `topk(5, 2 * count by (host) (cairn_finding_host_info{code="clock_offset"} and on (job, instance) cairn_node_info{job=%[1]q,fleet=%[2]q}) > scalar(max(count by (host) (cairn_finding_host_info{code="clock_offset"} and on (job, instance) cairn_node_info{job=%[1]q,fleet=%[2]q}))))` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             Timers and scheduled values begin at the wrong time there. `cairn status` gives each offset. Repair the
             time synchronization; the agents need no restart.
 
@@ -225,7 +226,7 @@ groups:
         annotations:
           summary: '{{ $value }} Cairn agent(s) serve an outdated generation of {{ $labels.channel }}.'
           description: >-
-            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code="member_lagging"} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            {{ with printf `topk(5, 2 * count by (host) (cairn_finding_host_info{code="member_lagging"} and on (job, instance) cairn_node_info{job=%[1]q,fleet=%[2]q}) > scalar(max(count by (host) (cairn_finding_host_info{code="member_lagging"} and on (job, instance) cairn_node_info{job=%[1]q,fleet=%[2]q}))))` $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             They have missed a rollout or a rollback. `cairn status` names the nodes that lag or are partitioned.
             Run `cairn doctor` there.
 
@@ -310,7 +311,7 @@ groups:
         annotations:
           summary: 'Cairn has {{ $value }} problem(s) of the kind {{ $labels.code }}.'
           description: >-
-            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            {{ with printf `topk(5, 2 * count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}) > scalar(max(count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}))))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             `cairn status` gives the next step, `cairn history --timeline` what preceded it, and
             `cairn explain {{ $labels.code }}` its meaning.
 
@@ -325,7 +326,7 @@ groups:
         annotations:
           summary: 'Cairn has {{ $value }} warning(s) about games, of the kind {{ $labels.code }}.'
           description: >-
-            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            {{ with printf `topk(5, 2 * count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}) > scalar(max(count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}))))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             `cairn status` gives the next step, `cairn history --timeline` what preceded it, and
             `cairn explain {{ $labels.code }}` its meaning.
 
@@ -349,7 +350,7 @@ groups:
         annotations:
           summary: 'Cairn has {{ $value }} warning(s) of the kind {{ $labels.code }}.'
           description: >-
-            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            {{ with printf `topk(5, 2 * count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}) > scalar(max(count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}))))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             `cairn status` gives the next step, `cairn history --timeline` what preceded it, and
             `cairn explain {{ $labels.code }}` its meaning.
 
@@ -364,5 +365,5 @@ groups:
         annotations:
           summary: 'Some game servers have kept an earlier version ({{ $labels.code }}).'
           description: >-
-            {{ with printf `topk(5, max by (host) (cairn_finding_host_info{code=%q} and on (job, instance) cairn_node_info{job=%q,fleet=%q}))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
+            {{ with printf `topk(5, 2 * count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}) > scalar(max(count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}))))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             This is normal for the length of a match. `cairn status` names the nodes; empty or restart their servers.

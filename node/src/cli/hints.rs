@@ -29,7 +29,7 @@ const UNKNOWN_RULE: &str = "no rule";
 /// A command, a word and the hint, in which `{}` stands for the word. The first match wins.
 #[rustfmt::skip]
 const HINTS: &[(&str, Word, &str)] = &[
-    (UNKNOWN, OneOf(&["diff"]), "`cairn plan RULES` compares rules with the live version, and `cairn history OLD NEW` two versions"),
+    (UNKNOWN, OneOf(&["diff"]), "`cairn plan RULES` compares rules with the live version"),
     ("roll", OneOf(&["back", "out"]), "write `cairn rollback` or `cairn rollout` as one word"),
     (UNKNOWN, OneOf(&["members", "nodes", "hosts"]), "`cairn status` lists the nodes"),
     (UNKNOWN, OneOf(&["freeze", "unfreeze"]), "write `cairn rollout {} --reason TEXT`"),
@@ -50,7 +50,7 @@ const HINTS: &[(&str, Word, &str)] = &[
     ("eval", Like(is_assignment), "give the trigger's fields as JSON, as in `--context '{\"players\": 4}'`"),
     ("join", Like(is_directory), "`cairn join FILE` takes the file `cairn.join`, which `cairn setup` wrote"),
     ("rollback", Like(is_version), "`cairn rollback --to {}` returns to that version, and `--from {}` leaves it"),
-    ("plan", Like(is_version), "`cairn rollout {} --plan` compares a published version with the live one, and `cairn history OLD NEW` two versions"),
+    ("plan", Like(is_version), "`cairn rollout {} --plan` compares a published version with the live one"),
     ("kill", OneOf(&["list", "ls"]), "`cairn kill`, without a name, lists the kill switches"),
     ("join", Like(is_address), "`cairn join FILE` takes the join string from `cairn setup`; `--seed HOST:PORT` replaces its addresses"),
     ("status", OneOf(&["--watch", "-w"]), "`cairn top` refreshes continuously"),
@@ -130,6 +130,14 @@ fn split<'a>(cairn: &'a Command, words: &'a [String]) -> (Option<&'a Command>, O
 pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[String]) -> Failure {
     let text = error.to_string();
     let text = text.trim().strip_prefix("error: ").unwrap_or(text.trim());
+    if let [_, verb, old, new, ..] = words
+        && ["diff", "plan"].contains(&verb.as_str())
+        && is_version(old)
+        && is_version(new)
+    {
+        return Failure::usage(text.lines().next().unwrap_or(text))
+            .hint(format!("`cairn history {old} {new}` compares two versions"));
+    }
     let (command, operand) = split(cairn, words);
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(word)) => Some(word.as_str()),

@@ -214,7 +214,7 @@ fn dedup_findings(checks: Vec<Check>) -> Vec<Check> {
 fn text(findings: usize, checks: &[Check], warnings: &[Finding]) -> String {
     let mut lines = vec![match findings {
         0 if checks.iter().any(|one| one.check == READY) => {
-            "No findings, but the agent is not ready.".to_owned()
+            "No problems found. But the agent is not ready.".to_owned()
         }
         0 if warnings.iter().all(|one| one.severity == Severity::Warning) => {
             "No problems found.".to_owned()

@@ -43,7 +43,7 @@ fn doctor_passes_a_healthy_host_and_reports_each_fault_with_a_fix() {
     let agent = cairn().args("agent --config").serve(&[&settings]);
     assert_eq!(findings(&settings, &[]), []);
     let table = doctor(&settings, &[]).stdout;
-    assert!(table.starts_with("No problems found."), "{table}");
+    assert!(table.starts_with("No problems found. But the agent is not ready"), "{table}");
     assert!(table.contains("hunt/prod: nothing was ever released"), "{table}");
 
     // Make the state directory and a key world-readable.

@@ -51,6 +51,7 @@ const PERMISSIONS: &[(&str, &str)] = &[
     ("GET /v1/channels/hunt/staging?channel=race/prod", "pob"),
     ("POST /v1/channels/{ruleset}/{name}", "ob"),
     ("GET /v1/channels/{ruleset}/{name}/history", "pob"),
+    ("GET /v1/channels/{ruleset}/{name}/timeline", "pob"),
     ("GET /v1/channels/{ruleset}/{name}/rollout", "pob"),
     ("GET /v1/channels/{ruleset}/{name}/traffic", "pob"),
     ("POST /v1/channels/{ruleset}/{name}/preview", "pob"),

@@ -230,6 +230,7 @@ fn one_alert_names_the_hosts_in_its_description() -> Result<()> {
             format!("cairn_disk_full{{{node}}}"),
             format!(r#"cairn_findings{{{node},code="clock_offset",severity="warning"}}"#),
             format!(r#"cairn_finding_host_info{{{node},code="clock_offset",host="pod-7"}}"#),
+            format!(r#"cairn_finding_host_info{{{node},code="clock_offset",host="only-{name}"}}"#),
         ]
         .map(constant)
     });

@@ -43,6 +43,8 @@ pub struct Incident {
     pub cause: Cause,
     /// The first finding's message.
     pub text: String,
+    /// That finding's last message, if it says something else.
+    pub later_text: Option<String>,
     pub began: Group,
     /// Each group, and whether its hosts have left the fleet instead of recovering.
     pub ends: Vec<(Group, bool)>,
@@ -119,7 +121,9 @@ impl IncidentLog {
             changes.push(Change { cause, node, text: None });
         }
         for (key, (text, since_ms)) in current {
-            if !self.open.contains_key(&key) {
+            if let Some(id) = self.open.get(&key) {
+                self.update_text(*id, key.1.as_ref(), text);
+            } else {
                 let id = self.begin(&key.0, key.1.as_ref(), text, since_ms);
                 self.open.insert(key.clone(), id);
                 changes.push(Change { cause: key.0, node: key.1, text: Some(text.to_owned()) });
@@ -149,8 +153,26 @@ impl IncidentLog {
         began.add(node);
         self.next_id += 1;
         let (id, cause, text) = (self.next_id, cause.clone(), text.to_owned());
-        self.incidents.push_back(Incident { id, cause, text, began, ends: Vec::new() });
+        self.incidents.push_back(Incident {
+            id,
+            cause,
+            text,
+            later_text: None,
+            began,
+            ends: Vec::new(),
+        });
         id
+    }
+
+    fn update_text(&mut self, id: u64, node: Option<&String>, text: &str) {
+        // Incidents are in the order of their ids.
+        let at = self.incidents.binary_search_by_key(&id, |one| one.id).ok();
+        let incident = at.and_then(|at| self.incidents.get_mut(at));
+        let Some(incident) = incident.filter(|one| one.began.names.first() == node) else { return };
+        // Counts and durations change all the time.
+        let words =
+            |text: &'_ str| text.replace(|char: char| char.is_ascii_digit() || char == '.', "");
+        incident.later_text = (words(text) != words(&incident.text)).then(|| text.to_owned());
     }
 
     fn end(&mut self, id: u64, node: Option<&String>, has_left: bool, time_ms: u64) {

@@ -18,6 +18,9 @@ const PERIODS_MAX: usize = 12;
 /// Maximum number of entries. Those furthest from the present are omitted.
 const ENTRIES_MAX: usize = 2_000;
 
+/// A controller learns of the findings that precede its start within this time.
+const EARLY_MS: u64 = 10_000;
+
 /// A time in which some hosts had a version.
 pub struct Tenure<'a> {
     pub step: &'a Step,
@@ -58,7 +61,9 @@ pub fn build(
         history.kills.iter().enumerate().flat_map(|(at, one)| kill(one, &history.kills[..at])),
     );
     entries.extend(scheduled(&tenures, schedules, now_ms));
-    entries.extend(log.incidents.iter().flat_map(|one| incident(one, &history.channel, now_ms)));
+    entries.extend(
+        log.incidents.iter().flat_map(|one| incident(one, &history.channel, log.since_ms, now_ms)),
+    );
     let range = now_ms.saturating_sub(REACH_MS)..=now_ms.saturating_add(REACH_MS);
     entries.retain(|one| {
         one.time_ms <= *range.end() && one.until_ms.unwrap_or(one.time_ms) >= *range.start()
@@ -224,8 +229,10 @@ fn hosts(Group { names, count, .. }: &Group) -> String {
     }
 }
 
-fn incident(one: &Incident, channel: &str, now_ms: u64) -> Vec<Entry> {
-    let Incident { cause, text, began, ends, .. } = one;
+fn incident(one: &Incident, channel: &str, since_ms: Option<u64>, now_ms: u64) -> Vec<Entry> {
+    let Incident { cause, text, later_text, began, ends, .. } = one;
+    let text =
+        later_text.as_ref().map_or_else(|| text.clone(), |later| format!("{text}; later: {later}"));
     let (kind, subject, text) = match cause {
         Cause::Finding { channel: Some(other), .. } if other != channel => return Vec::new(),
         Cause::Finding { code, .. } if began.count > 1 => {
@@ -234,6 +241,13 @@ fn incident(one: &Incident, channel: &str, now_ms: u64) -> Vec<Entry> {
         Cause::Finding { code, .. } => (Kind::Finding, code.as_str(), format!("{code}: {text}")),
         Cause::HostDown => (Kind::Host, "down", format!("down: {}", hosts(began))),
         Cause::AgentStopped => (Kind::Host, "stopped", format!("agent stopped: {}", hosts(began))),
+    };
+    let is_early = kind == Kind::Finding
+        && since_ms.is_some_and(|ms| began.time_ms < ms.saturating_add(EARLY_MS));
+    let text = if is_early {
+        format!("{text} (it may be older: this controller had just started)")
+    } else {
+        text
     };
     let until_ms = Some(one.ended_ms().unwrap_or(now_ms));
     let ends = ends.iter().map(|(group, has_left)| {
@@ -349,17 +363,20 @@ mod tests {
             Finding::new(Code::CrashLoop, "it crashes", "").on_node(node).on_channel(channel)
         };
         let mut log = IncidentLog::default();
+        log.observe(&[], &[], 229 * HOUR);
         log.observe(
             &[crash("a", "h/p"), crash("b", "h/p"), crash("c", "h/other")],
             &[],
             230 * HOUR,
         );
+        let changed = Finding { message: "it exits".to_owned(), ..crash("a", "h/p") };
+        log.observe(&[changed, crash("b", "h/p")], &[], 230 * HOUR + 1);
         log.observe(&[], &[member("a", MemberState::Down)], 231 * HOUR);
         log.observe(&[], &[member("a", MemberState::Up)], 232 * HOUR);
         assert_eq!(
             lines(&history, &[], &log),
             [
-                "230 finding crash_loop on a, b, such as: it crashes",
+                "230 finding crash_loop on a, b, such as: it crashes; later: it exits",
                 "231 host down: a",
                 "231 finding crash_loop has cleared on a, b",
                 "232 host back: a",

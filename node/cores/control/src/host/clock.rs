@@ -15,7 +15,7 @@ use cairn_gossip::{NodeId, Time};
 const OFFSET_MS_MAX: (i64, i64) = (60_000, 55_000);
 /// A single peer may be the one that is wrong.
 const WITNESSES_MIN: usize = 2;
-/// The time between two rounds of checks, while the clock is suspect or wrong.
+/// The time between two looks at the readings, and so between two rounds of checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// An answer outlasts two lost rounds.
 const ANSWER_TTL: Duration = Duration::from_secs(35);
@@ -70,7 +70,7 @@ impl ClockJudge {
         }
         let leads = Vec::from_iter(readings().into_iter().map(|one| own_ms.saturating_sub(one)));
         let is_due = self.offset_ms != 0 || majority_offset(&leads, limit_ms).is_some();
-        self.checked_at = is_due.then_some(now);
+        self.checked_at = Some(now);
         is_due
     }
 

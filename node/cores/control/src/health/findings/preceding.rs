@@ -22,6 +22,8 @@ use crate::report::Report;
 const LEAD_MS: u64 = 10 * 60_000;
 /// The same for a raised share of crashes, which shows only as matches end.
 const RATE_LEAD_MS: u64 = 30 * 60_000;
+/// A finding this soon after the agent's start may be about crashes that began before it.
+const EARLY_MS: u64 = 3 * 60_000;
 /// Maximum number of timers and values that are named, and of commands for each.
 const NAMED_MAX: usize = 3;
 
@@ -40,8 +42,8 @@ pub(super) fn explain(mut finding: Finding, host: Option<&Report>, inputs: &Inpu
     let own_offset_ms = inputs.reports.first().map_or(0, |(_, own)| own.clock_offset_ms);
     let is_own =
         host.zip(inputs.reports.first()).is_some_and(|(one, own)| std::ptr::eq(one, own.1));
-    let began =
-        (inputs.schedule)(version).zip(inputs.onsets.witnessed(&finding, is_own, inputs.time_ms));
+    let onset_ms = inputs.onsets.witnessed(&finding, is_own, inputs.time_ms);
+    let began = (inputs.schedule)(version).zip(onset_ms);
     let mut parts = began.map_or_else(Vec::new, |(schedule, onset_ms)| {
         // A wrong clock moves the schedule on its host.
         let onset_ms = onset_ms.saturating_add_signed(
@@ -49,19 +51,23 @@ pub(super) fn explain(mut finding: Finding, host: Option<&Report>, inputs: &Inpu
         );
         starts(&schedule, onset_ms.saturating_sub(lead_ms), onset_ms, channel)
     });
-    let has_starts = !parts.is_empty();
-    parts.extend(release(chain, version));
-    if !parts.is_empty() {
-        finding.next_step += &format!("; this came {}", parts.join("; and "));
-    }
     let running =
         host.into_iter().flat_map(|one| &one.overrides).filter(|one| one.channel == *channel);
     let running = Vec::from_iter(running.map(ToString::to_string));
-    if !running.is_empty() && !has_starts {
-        finding.next_step += &format!(
-            "; running overrides, which `cairn kill --param` stops: {}",
-            name_list(&running)
+    let started_ms = inputs.time_ms.saturating_sub(inputs.status.uptime_ms);
+    let is_early = onset_ms.is_none_or(|ms| ms < started_ms.saturating_add(EARLY_MS));
+    if !running.is_empty() && (parts.is_empty() || is_early) {
+        parts.insert(
+            0,
+            format!(
+                "while overrides run, which `cairn kill --param` stops: {}",
+                name_list(&running)
+            ),
         );
+    }
+    parts.extend(release(chain, version));
+    if !parts.is_empty() {
+        finding.next_step += &format!("; this came {}", parts.join("; and "));
     }
     finding
 }

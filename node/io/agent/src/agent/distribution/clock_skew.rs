@@ -97,6 +97,11 @@ impl Clocks {
         self.judge.offset_ms()
     }
 
+    /// Returns the wall-clock time, corrected by the peers' if the local clock is wrong.
+    pub(crate) fn fleet_ms(&self) -> u64 {
+        wall_ms().saturating_sub_signed(self.offset_ms())
+    }
+
     /// Judges the local clock. Returns the check that all connected peers should get now.
     pub(crate) fn judge(&mut self, replica: &Replica, now: Time) -> Option<Body> {
         let readings = || {

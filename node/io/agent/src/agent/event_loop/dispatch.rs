@@ -204,7 +204,9 @@ impl EventLoop {
                 queries.into_iter().for_each(|query| fx.input(query));
                 self.activation_waits.push((channel, generation, reply))
             }
-            Request::Incidents { reply } => drop(reply.send(self.incidents.clone())),
+            Request::Incidents { reply } => {
+                drop(reply.send((self.incidents.clone(), self.io.peers.clocks().fleet_ms())))
+            }
             Request::Status { reply } => drop(reply.send(self.status())),
             Request::UpdateMetrics { reply } => {
                 self.update_metrics();

@@ -64,11 +64,9 @@ impl EventLoop {
             member.clock_ahead_ms =
                 node.and_then(|node| self.io.peers.clocks().ahead_ms(&node, now));
         }
+        let fleet_ms = self.io.peers.clocks().fleet_ms();
         if let Some(findings) = self.control.findings(now).filter(|_| status.controller) {
-            self.incidents
-                .observe(findings, &status.members, wall_ms())
-                .iter()
-                .for_each(log_change);
+            self.incidents.observe(findings, &status.members, fleet_ms).iter().for_each(log_change);
         }
         status
     }

@@ -2,7 +2,6 @@
 
 use cairn_control::health::timeline;
 use cairn_types::channels::History;
-use cairn_types::clock::wall_ms;
 use cairn_types::timeline::Timeline;
 
 use super::AgentHandle;
@@ -12,8 +11,8 @@ use crate::agent::interface::event::Request;
 impl AgentHandle {
     /// Returns a function that builds a channel's timeline from its history, and blocks on the disk.
     pub async fn timeline(&self) -> Result<impl FnOnce(&History) -> Timeline + use<>, Stopped> {
-        let log = self.request(|reply| Request::Incidents { reply }).await?;
-        let (schedules, now_ms) = (self.shared.schedules.clone(), wall_ms());
+        let (log, now_ms) = self.request(|reply| Request::Incidents { reply }).await?;
+        let schedules = self.shared.schedules.clone();
         Ok(move |history: &History| {
             let versions =
                 timeline::tenures(history, now_ms).into_iter().map(|one| one.step.digest);

@@ -209,8 +209,9 @@ pub(crate) enum Request {
         refusal: Refusal,
         reply: oneshot::Sender<()>,
     },
+    /// The reply also has the time by which the log is kept.
     Incidents {
-        reply: oneshot::Sender<cairn_control::health::incidents::IncidentLog>,
+        reply: oneshot::Sender<(cairn_control::health::incidents::IncidentLog, u64)>,
     },
     Status {
         reply: oneshot::Sender<Status>,
