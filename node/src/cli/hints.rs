@@ -130,13 +130,8 @@ fn split<'a>(cairn: &'a Command, words: &'a [String]) -> (Option<&'a Command>, O
 pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[String]) -> Failure {
     let text = error.to_string();
     let text = text.trim().strip_prefix("error: ").unwrap_or(text.trim());
-    if let [_, verb, old, new, ..] = words
-        && ["diff", "plan"].contains(&verb.as_str())
-        && is_version(old)
-        && is_version(new)
-    {
-        return Failure::usage(text.lines().next().unwrap_or(text))
-            .hint(format!("`cairn history {old} {new}` compares two versions"));
+    if let Some(hint) = for_two_versions(words) {
+        return Failure::usage(text.lines().next().unwrap_or(text)).hint(hint);
     }
     let (command, operand) = split(cairn, words);
     let context = |kind| match error.get(kind) {
@@ -180,6 +175,13 @@ pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[Str
     }
 }
 
+/// Returns the hint for `diff A B` and `plan A B`.
+fn for_two_versions(words: &[String]) -> Option<String> {
+    let [_, verb, old, new, ..] = words else { return None };
+    (["diff", "plan"].contains(&verb.as_str()) && is_version(old) && is_version(new))
+        .then(|| format!("`cairn history {old} {new}` compares two versions"))
+}
+
 /// Returns the words after `--reason`, if the refused word is one of them but not the first.
 fn unquoted_reason(words: &[String], refused: &str) -> Option<String> {
     let after = words.iter().skip_while(|word| *word != "--reason").skip(1);
@@ -203,7 +205,7 @@ pub(super) fn for_failure(cairn: &Command, failure: Failure, words: &[String]) -
         || says(format!("table `{word}`"))
         || says(format!("cannot read {word}:"))
     {
-        find(command, word)
+        for_two_versions(words).or_else(|| find(command, word))
     } else {
         None
     };
