@@ -4,6 +4,7 @@
 mod change;
 mod comparer;
 mod editor;
+mod git;
 mod issued;
 mod pages;
 mod pinning;
@@ -35,7 +36,8 @@ const EXAMPLES: &str = "Examples:
   cairn console                 # view the current context, or the local agent
   cairn console --in prod       # view and change the fleet of another context
   cairn console --keys keys/    # sign changes with this key
-  cairn console --rules rules/  # also edit and publish these rules";
+  cairn console --rules rules/  # also edit and publish these rules
+  cairn console --rules rules/ --git  # and share them through Git";
 
 const PORT: u16 = 7603;
 
@@ -55,6 +57,9 @@ pub struct Args {
     /// Shell command to run in that directory after each saved edit, with CAIRN_FILE and CAIRN_MESSAGE set
     #[arg(long, value_name = "COMMAND", requires = "rules")]
     commit: Option<String>,
+    /// Commit each save, get colleagues' commits from the checkout's upstream, and push before publishing
+    #[arg(long, requires = "rules", conflicts_with = "commit")]
+    git: bool,
     #[command(flatten)]
     channel: ChannelArgs,
     #[command(flatten)]
@@ -69,14 +74,21 @@ struct Ready<'a> {
 /// Serves the console until a termination signal arrives.
 ///
 /// # Errors
-/// Exit code 2 if the port is in use, or the rule directory is unreadable.
+/// Exit code 2 if the port is in use, the rule directory is unreadable, or `--git` cannot be used there.
 pub async fn run(args: Args, format: Format) -> Result<Exit, Failure> {
     let mut stop = Stop::install()?;
     if let Some(rules) = &args.rules {
         cairn_sources::read(rules).map_err(|error| local::unreadable(rules, &error))?;
     }
+    let git = args
+        .rules
+        .as_deref()
+        .filter(|_| args.git)
+        .map(git::Repository::open)
+        .transpose()?
+        .map(Arc::new);
     let workspace =
-        args.rules.map(|rules| Workspace { rules, commit: args.commit, is_watched: false });
+        args.rules.map(|rules| Workspace { rules, commit: args.commit, git, is_watched: false });
     let (url, serving) =
         start(args.node, args.port, args.channel.channel, workspace, Format::Table).await?;
     match format {
@@ -117,10 +129,14 @@ pub(crate) async fn start(
     if let Some(channel) = &channel {
         url.push_str(&format!("&channel={}", escape(channel)));
     }
-    let rules = workspace.as_ref().map(|one| one.rules.clone());
+    let comparer = comparer::Comparer {
+        client: client.clone(),
+        rules: workspace.as_ref().map(|one| one.rules.clone()),
+        git: workspace.as_ref().and_then(|one| one.git.clone()),
+    };
     let editor =
         workspace.map(|rules| editor::routes(rules, client.clone(), session.clone(), channel));
-    let routes = pages::routes(client, session.clone(), rules, editor.unwrap_or_default());
+    let routes = pages::routes(client, session.clone(), comparer, editor.unwrap_or_default());
     Ok((url, async move {
         let mut serving = pin!(axum::serve(listener, routes).into_future());
         let mut running = FuturesUnordered::new();

@@ -27,6 +27,8 @@ pub struct Comparison<'a> {
     pub(super) versions: [&'a Contents; 2],
     pub(super) at_ms: i64,
     pub(super) budget: Budget,
+    /// The columns with changed cells, as rules name them.
+    pub(super) changed_columns: BTreeSet<String>,
 }
 
 /// A changed table or file.
@@ -98,10 +100,11 @@ impl<'a> Comparison<'a> {
         );
         let before = Version { contents: old.0, machine: &mut *old.1 };
         let after = Version { contents: new.0, machine: &mut *new.1 };
+        let changed_columns = lookups.columns.clone();
         let deltas = super::assemble(before, after, at_ms, params, findings, lookups, budget);
         let plan = Plan { changes: deltas.iter().cloned().map(Delta::into_change).collect() };
         let (versions, images) = ([old.0, new.0], images.into());
-        Ok(Comparison { plan, deltas, images, entries, versions, at_ms, budget })
+        Ok(Comparison { plan, deltas, images, entries, versions, at_ms, budget, changed_columns })
     }
 
     /// The changes to everything but data tables and files, including text and list parameters.

@@ -34,6 +34,7 @@ pub mod init;
 mod line_endings;
 pub mod local;
 pub mod lsp;
+pub mod merge;
 pub mod plan;
 pub mod player;
 pub mod replace;

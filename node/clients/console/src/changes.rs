@@ -23,6 +23,10 @@ const FOLDED_MAX: usize = 10_000;
 pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
     let (fragments, rules): (Vec<_>, Vec<_>) =
         review.edited.iter().partition(|one| one.change.kind == Kind::Fragment);
+    let (moved, rules): (Vec<_>, Vec<_>) = rules.into_iter().partition(|one| is_only_moved(one));
+    let (also_moved, affected): (Vec<_>, Vec<_>) =
+        review.affected.iter().partition(|one| is_only_moved(one));
+    let moved = [moved, also_moved].concat();
     let rewritten: usize = fragments.iter().map(|one| one.edits.len()).sum();
     let is_prominent = rules.is_empty()
         || fragments
@@ -45,13 +49,26 @@ pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
         @if review.comparison.is_empty() { p { "No semantic changes." } }
         (list(rules.into_iter().map(rule_change).collect()))
         (list(files.collect()))
-        (list(review.affected.iter().map(rule_change).collect()))
+        (list(affected.into_iter().map(rule_change).collect()))
+        @if !moved.is_empty() { details id="moved" class="soft" {
+            summary { (plural(moved.len(), "timer")) " moved to another index, which matters only to games that set timers by index" }
+            @for one in &moved { (breaks(&one.change.breaks)) }
+        } }
         @for gap in &review.gaps { p class="soft" { "Not compared: " (gap) } }
         @if !fragments.is_empty() { details class="notice look" open[is_prominent] {
             summary { "The code of " (plural(rewritten, "rule")) " changed. No example of a difference was found, so review the source" }
             (list(fragments.into_iter().map(rule_change).collect()))
         } }
     }
+}
+
+/// Whether a timer has only moved up or down, as all later ones do when an event is added or cancelled.
+fn is_only_moved(Reviewed { change, edits, .. }: &Reviewed) -> bool {
+    let is_move = |message: &String| message.contains(" moved: index ");
+    change.kind == Kind::Timer
+        && edits.is_empty()
+        && !change.breaks.is_empty()
+        && change.breaks.iter().all(is_move)
 }
 
 /// Shows the first items, and folds the others.

@@ -16,6 +16,7 @@ pub(crate) fn picker(view: &View, chosen: &str, query: &str) -> Markup {
         text: name.to_owned(),
         is_notable: false,
         is_filed: true,
+        is_group: name.contains('/'),
         markup: html! { label class="inline" {
             input type="radio" name="rule" value=(name) checked[name == chosen]; " " (label)
             @if view.kill_switches.iter().any(|kill| kill.rule == name) { " " span class="badge act" { "disabled" } }

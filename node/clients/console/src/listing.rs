@@ -6,6 +6,8 @@ use maud::{Markup, html};
 
 /// With more rows than this, files start collapsed.
 const OPEN_ROWS_MAX: usize = 30;
+/// With more rows than this, a kind that does not collapse gets a heading for each file.
+const UNGROUPED_ROWS_MAX: usize = 12;
 
 pub(crate) struct Row<'a> {
     /// The heading of its section.
@@ -13,6 +15,8 @@ pub(crate) struct Row<'a> {
     pub(crate) file: &'a str,
     /// Whether its kind is grouped by file, and so collapses in a long list.
     pub(crate) is_filed: bool,
+    /// Whether it stands for several others, so that it is not counted.
+    pub(crate) is_group: bool,
     /// The text that a search matches, besides the file's name.
     pub(crate) text: String,
     /// Whether it comes first in its kind, or else its file starts expanded in a long list too.
@@ -41,22 +45,28 @@ pub(crate) fn listing(mut rows: Vec<Row<'_>>, query: &str) -> Markup {
     let kinds: Vec<_> = rows.chunk_by(|a, b| a.kind == b.kind).collect();
     let anchor = |kind: &str| kind.to_lowercase().replace(' ', "-");
     let item = |row: &Row<'_>| html! { li data-text=(format!("{} {}", row.file, row.text)) { (row.markup) } };
+    let tiles = |mut rows: Vec<&Row<'_>>| {
+        rows.sort_by_key(|row| !row.is_notable);
+        html! { ul class="tiles" { @for row in rows { (item(row)) } } }
+    };
     html! { div class="listing" {
         @if !is_short && rows.iter().any(|row| !row.is_filed) { nav class="pages" aria-label="Kinds" {
             @for rows in &kinds { a href=(format!("#{}", anchor(rows[0].kind))) { (rows[0].kind) } }
         } }
         p class="soft nothing" { "Nothing matches the search." }
         @for rows in kinds { section {
-            h2 id=(anchor(rows[0].kind)) { (rows[0].kind) " " span class="count" { (rows.len()) } }
+            h2 id=(anchor(rows[0].kind)) { (rows[0].kind) " " span class="count" { (rows.iter().filter(|row| !row.is_group).count()) } }
             @if rows[0].is_filed { div class="files" { @for (file, rows) in by_file(rows) {
                 details open[is_short || rows.iter().any(|row| row.is_notable)] {
-                    summary { (file) " " span class="count" { (rows.len()) } }
+                    summary { (file) " " span class="count" { (rows.iter().filter(|row| !row.is_group).count()) } }
                     ul { @for row in rows { (item(row)) } }
                 }
-            } } } @else { ul class="tiles" {
-                @let (first, rest): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row.is_notable);
-                @for row in first.into_iter().chain(rest) { (item(row)) }
-            } }
+            } } } @else {
+                @let files = by_file(rows);
+                @if rows.len() > UNGROUPED_ROWS_MAX && files.len() > 1 {
+                    @for (file, rows) in files { section { h3 { (file) } (tiles(rows)) } }
+                } @else { (tiles(rows.iter().collect())) }
+            }
         } }
     } }
 }

@@ -73,7 +73,7 @@ pub struct KillResponse {
 }
 
 /// The latest record for a rule or fragment, and its propagation.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KillStatus {
     /// `<ruleset>/<name>`.
     pub channel: String,

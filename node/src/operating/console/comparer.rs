@@ -46,6 +46,8 @@ pub(super) struct Comparer {
     pub(super) client: Client,
     /// Where to look for sources, instead of the working directory's repository.
     pub(super) rules: Option<PathBuf>,
+    /// Fetches the revisions that the checkout lacks.
+    pub(super) git: Option<Arc<super::git::Repository>>,
 }
 
 type Pair = [Arc<Version>; 2];
@@ -69,8 +71,14 @@ impl Comparer {
                 return Ok(None);
             };
             partial = Some(compare(&pair, plan::quick_markup).await?);
-            let rules = self.rules.clone();
+            let (rules, git) = (self.rules.clone(), self.git.clone());
+            // This goes on after a timeout, so the next page has the sources.
             let found = run(&pair, move |pair| {
+                if let Some(git) = git.filter(|git| pair.iter().any(|one| git.lacks(&one.revision)))
+                {
+                    // Without the sources, the comparison says that they are missing.
+                    let _ = git.fetch();
+                }
                 Ok(pair
                     .each_ref()
                     .map(|one| checkout::with_sources(rules.as_deref(), one).map(Arc::new)))

@@ -3,13 +3,16 @@
 mod commit;
 mod history;
 mod live;
+mod past;
 mod player;
 mod removal;
 mod review;
 mod saves;
+mod sharing;
 mod views;
 mod write;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -33,7 +36,8 @@ use cairn_types::query::{Path, Query};
 use maud::{Markup, html};
 use tokio::sync::Mutex;
 
-use super::pinning::{Chosen, requested};
+use super::git::Repository;
+use super::pinning::{Banner, Chosen, requested};
 use super::session::Session;
 
 /// Fits a whole source file in URL encoding. Larger submissions are rejected.
@@ -44,6 +48,7 @@ pub(crate) struct Workspace {
     pub(crate) rules: PathBuf,
     /// A shell command to run for each file that a save or a discard has changed.
     pub(crate) commit: Option<String>,
+    pub(crate) git: Option<Arc<Repository>>,
     /// Whether `cairn dev` deploys every saved change, so that there is nothing to publish.
     pub(crate) is_watched: bool,
 }
@@ -61,6 +66,10 @@ struct Editor {
     /// The outcome of the last save or discard.
     saved: Markup,
     saves: Saves,
+    /// The events that were cancelled here since the last version was published.
+    cancelled: BTreeSet<String>,
+    /// Set once Git has kept the rules from being shared, which must not block a hotfix.
+    has_git_failed: bool,
     /// Under `cairn dev`, the sources before the last save. The live version already has the change.
     previous: Option<Vec<Source>>,
 }
@@ -83,6 +92,8 @@ pub(super) fn routes(
         passed: None,
         saved: html! {},
         saves: Saves::default(),
+        cancelled: BTreeSet::new(),
+        has_git_failed: false,
         previous: None,
     };
     Router::new()
@@ -96,6 +107,7 @@ pub(super) fn routes(
         .route("/edit/data", get(views::data))
         .route("/edit/history", get(history::show))
         .route("/edit/saves", get(saves::show).post(saves::submit))
+        .route("/edit/git", get(sharing::show).post(sharing::submit))
         .route("/edit/player", get(player::show))
         .route("/edit/odds.csv", get(views::odds))
         .route("/edit/{kind}/{name}", get(show).post(submit))
@@ -113,11 +125,13 @@ async fn handle(
     let channel = requested(&uri);
     let task = tokio::task::spawn_blocking(move || {
         editor.channel = editor.choose_channel(channel);
-        (editor.channel.clone(), work(&mut editor))
+        editor.workspace.git.iter().for_each(Repository::refresh);
+        let page = work(&mut editor);
+        (editor.channel.clone(), page, editor.banner())
     });
-    let (channel, page) = task
+    let (channel, page, banner) = task
         .await
-        .unwrap_or_else(|error| (requested(&uri), Err(Failure::internal(error.to_string()))));
+        .unwrap_or_else(|error| (requested(&uri), Err(Failure::internal(error.to_string())), None));
     let mut response = page.unwrap_or_else(|failure| {
         let body = html! {
             (pages::alert("Error:", &failure))
@@ -126,6 +140,9 @@ async fn handle(
         (status(&failure), Html(pages::page("Cannot continue", &body))).into_response()
     });
     response.extensions_mut().insert(Chosen(channel));
+    if let Some(banner) = banner {
+        response.extensions_mut().insert(Banner(banner));
+    }
     response
 }
 

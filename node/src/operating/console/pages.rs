@@ -1,6 +1,5 @@
 //! The console's routes: the main page, a form for each action, and the comparison of two versions.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use axum::Router;
@@ -53,11 +52,10 @@ struct Console {
     comparer: Comparer,
 }
 
-/// `rules` is the directory that `editor` edits.
 pub(super) fn routes(
     client: Client,
     session: Arc<Session>,
-    rules: Option<PathBuf>,
+    comparer: Comparer,
     editor: Router,
 ) -> Router {
     let shared = session.clone();
@@ -66,7 +64,6 @@ pub(super) fn routes(
         base: "",
         controls: Some(Box::new(move || shared.controls())),
     });
-    let comparer = Comparer { client: client.clone(), rules };
     let console =
         Arc::new(Console { site: site.clone(), client, session: session.clone(), comparer });
     Router::new()

@@ -11,6 +11,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use cairn_client::Client;
 use cairn_console::address;
+use cairn_console::editor::pages::with_banner;
 use cairn_console::frame::Frame;
 use cairn_console::page::with_frame;
 use cairn_console::poller::ChannelQuery;
@@ -23,6 +24,10 @@ const CHANNELS_TIMEOUT: Duration = Duration::from_secs(1);
 /// A response extension from a route that chooses its own channel, or finds none.
 #[derive(Clone)]
 pub(super) struct Chosen(pub(super) Option<String>);
+
+/// A response extension with a line for the top of an editing page.
+#[derive(Clone)]
+pub(super) struct Banner(pub(super) maud::Markup);
 
 /// Returns the channel that an address names.
 pub(super) fn requested(uri: &Uri) -> Option<String> {
@@ -41,6 +46,11 @@ pub(super) async fn layer(
     let kind = head.headers.get(CONTENT_TYPE);
     let is_html = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/html"));
     let is_page = is_html && head.status.is_success();
+    if let Some(Banner(banner)) = head.extensions.remove().filter(|_| is_html) {
+        let page = to_bytes(body, usize::MAX).await.unwrap_or_default();
+        body = with_banner(&String::from_utf8_lossy(&page), &banner).into();
+        head.headers.remove(CONTENT_LENGTH);
+    }
     let channel = match head.extensions.remove() {
         Some(Chosen(channel)) => channel,
         // The page of an unknown channel must offer a way out.

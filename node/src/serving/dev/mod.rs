@@ -76,7 +76,8 @@ pub async fn run(options: Options) -> Result<Exit, Failure> {
         Format::Json => LogFormat::Json,
     };
     let log = std::env::var("RUST_LOG").ok().filter(|filter| !filter.is_empty());
-    let log = log.as_deref().unwrap_or("warn");
+    // Every node is a controller here, so each would log the passing findings of a start.
+    let log = log.as_deref().unwrap_or("warn,cairn_agent::agent::event_loop::status=error");
     let _guard = telemetry::init(logs, log).map_err(|e| Failure::usage(e.to_string()))?;
     let mut stop = Stop::install()?;
     descriptors::raise_limit();
@@ -145,7 +146,8 @@ async fn serve(options: &Options, fleet: &mut Fleet) -> Result<(), Failure> {
     let mut node =
         NodeArgs::of(api.parse().map_err(Failure::internal)?, CONSOLE_TIMEOUT, None, None);
     node.keys.keys = Some(fleet.keys().to_owned());
-    let workspace = Workspace { rules: options.rules.clone(), commit: None, is_watched: true };
+    let workspace =
+        Workspace { rules: options.rules.clone(), commit: None, git: None, is_watched: true };
     let (url, serving) = console::start(node, 0, None, Some(workspace), options.format).await?;
     report.print(&Step::Ready { options, api, keys: &ready.keys, games, console: &url });
     if options.exit_after_ready {

@@ -5,6 +5,7 @@ mod events;
 mod experiments;
 mod live_ops;
 mod player;
+mod sharing;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -59,7 +60,7 @@ fn node() -> OsString {
 }
 
 /// Writes the scenarios next to a `node_modules` link and returns their paths.
-fn scripts(home: &Path) -> [PathBuf; 5] {
+fn scripts(home: &Path) -> [PathBuf; 6] {
     std::os::unix::fs::symlink(tools("playwright/node_modules"), home.join("node_modules"))
         .unwrap();
     let write = |name: &str, text: &str| {
@@ -70,6 +71,7 @@ fn scripts(home: &Path) -> [PathBuf; 5] {
     [
         write("drive.mjs", include_str!("console/drive.mjs")),
         write("live_ops.mjs", include_str!("console/live_ops.mjs")),
+        write("sharing.mjs", include_str!("console/sharing.mjs")),
         write("experiments.mjs", include_str!("console/experiments.mjs")),
         write("designers.mjs", include_str!("console/designers.mjs")),
         write("events.mjs", include_str!("console/events.mjs")),

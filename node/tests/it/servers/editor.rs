@@ -75,6 +75,13 @@ impl Browser {
             .body(format!("token={token}&{fields}"))
     }
 
+    pub(super) fn post(&self, path: &str, fields: &str) -> Request {
+        Request::new(&self.origin, &format!("POST {path}"))
+            .header("content-type", "application/x-www-form-urlencoded")
+            .header("cookie", &self.cookie)
+            .body(fields.to_owned())
+    }
+
     pub(super) fn fill(&self, path: &str, fields: &str) -> Request {
         self.anonymous(path, path, fields).header("cookie", &self.cookie)
     }

@@ -35,6 +35,7 @@ mod remote;
 mod reviews;
 mod service;
 mod setup;
+mod sharing;
 mod socket;
 mod startup;
 mod tabs;

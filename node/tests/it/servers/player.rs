@@ -3,9 +3,13 @@
 use std::fs;
 use std::path::Path;
 
-use cairn_harness::blocking::Cli;
+use cairn_harness::blocking::{Cli, until};
 use cairn_harness::files::folder;
 use cairn_harness::slot;
+use cairn_ruleset::value::instant_text;
+use cairn_sdk::{Context, Evaluator, Outcome, Reader};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::editor::{Browser, contains};
 use super::launch::{Server, solo};
@@ -173,4 +177,69 @@ fn a_rule_is_unlucky_only_if_another_seed_would_fire_it() {
     let browser = Browser::open(&console);
     contains(&kill(&browser, "trigger.level=6"), &["unlucky", "Chances in chest"]);
     assert!(!kill(&browser, "trigger.level=5").contains("unlucky"));
+}
+
+#[test]
+fn the_past_has_the_version_and_the_kills_that_a_game_had() {
+    let _slot = slot::take();
+    let home = folder(&[(FILE, RULES)]);
+    let home = home.path();
+    let (_server, cli) = release(home, "");
+    let mut game = Reader::open(&home.join("state"), "hunt/prod").unwrap();
+    let now_ms = || std::time::UNIX_EPOCH.elapsed().unwrap().as_millis() as i64;
+    let (mut random, mut moments) = (StdRng::seed_from_u64(135), Vec::new());
+    let (mut line, mut is_killed) = (vec!["1.0.0".to_owned()], false);
+    for step in 1..=20 {
+        match random.random_range(0..3) {
+            0 => {
+                let rules = RULES.replace(">= 10", &format!(">= {}", random.random_range(1..100)));
+                fs::write(home.join(FILE), rules).unwrap();
+                cli.ok(&format!("publish rules --version 1.0.{step}"));
+                cli.ok(&format!("rollout 1.0.{step} --reason tuning"));
+                line.push(format!("1.0.{step}"));
+            }
+            1 if line.len() > 1 => {
+                cli.ok("rollback --reason wrong");
+                line.pop();
+            }
+            _ => {
+                is_killed = !is_killed;
+                cli.ok(&[if is_killed { "kill" } else { "unkill" }, "drop", "--reason", "dupes"]);
+            }
+        }
+        let mut play = |level: i64| {
+            game.tick().unwrap();
+            let (version, mut outcome) = (&game.pin(), Outcome::new());
+            let mut context = Context::for_trigger(version, "kill").unwrap();
+            for (name, value) in [("level", level), ("zone", 0), ("took", 0), ("first", 0)] {
+                context.set_named(name, value).unwrap();
+            }
+            Evaluator::interpreted(version).unwrap().eval(&context, &mut outcome).unwrap();
+            let fires = outcome.fired(version).any(|rule| rule == "drop");
+            (version.version.clone(), outcome.off(version).count() > 0, fires)
+        };
+        until(
+            || matches!(play(100), (version, off, _) if line.last() == Some(&version) && off == is_killed),
+        );
+        for level in [(); 5].map(|()| random.random_range(1..=100)) {
+            moments.push((now_ms(), level, play(level)));
+        }
+    }
+    let kinds = moments.iter().map(|(.., (_, is_off, fires))| (*is_off, *fires));
+    assert_eq!(std::collections::BTreeSet::from_iter(kinds).len(), 3);
+
+    let console = cli.spawn("console --port 0 --rules rules");
+    let browser = Browser::open(&console);
+    for (at_ms, level, (version, is_off, fires)) in moments {
+        let page = kill(&browser, &format!("trigger.level={level}&at={}", instant_text(at_ms)));
+        let result = if fires { "Loot: " } else { "No loot drops." };
+        contains(&page, &[&format!("Version {version}, which was live"), result]);
+        assert_eq!(page.contains("“dupes”"), is_off, "{page}");
+    }
+    let early = "/edit/player?trigger=kill&at=2020-01-01T00:00:00Z";
+    contains(&browser.request(early).returns(400).text(), &["cannot be known"]);
+    contains(&browser.get(&format!("{early}&rules=live")), &[line.last().unwrap()]);
+    let pity = "rules=saved&trigger.level=100&pity.chest.crown=9";
+    cli.run("unkill drop --reason fixed");
+    contains(&kill(&browser, pity), &["Loot: crown ×1."]);
 }

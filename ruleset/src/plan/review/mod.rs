@@ -76,7 +76,7 @@ impl<'a> Review<'a> {
                 Version { contents: old, machine: before },
                 Version { contents: new, machine: after },
             ];
-            unsourced::describe(&mut all, &paying, &mut versions, at_ms, comparison.budget);
+            unsourced::describe(&mut all, &paying, &mut versions, comparison);
         }
         let listed = BTreeSet::from_iter(all.iter().map(|one| (one.kind, one.name.clone())));
         let declared = params.keys().filter(|name| !is_synthetic(name));

@@ -12,7 +12,7 @@ use crate::plan::loot::UNKNOWN_CONDITION;
 use crate::plan::model::{Aspect, Delta, Sense};
 use crate::plan::symbolic::words::{Term, WHEN};
 use crate::plan::symbolic::{Expressions, Place};
-use crate::plan::{Action, Kind, Version, join_by_name};
+use crate::plan::{Action, Comparison, Kind, Version, join_by_name};
 
 const MISSING: &str = "the source is missing: neither its revision nor HEAD compiles to this version, so parts (…) cannot be shown";
 
@@ -38,9 +38,9 @@ pub(super) fn describe(
     changes: &mut Vec<Delta>,
     paying: &BTreeSet<&str>,
     versions: &mut [Version<'_>; 2],
-    at_ms: i64,
-    mut budget: Budget,
+    comparison: &Comparison<'_>,
 ) {
+    let (at_ms, mut budget) = (comparison.at_ms, comparison.budget);
     let contents = [versions[0].contents, versions[1].contents];
     let listed = changes.len();
     let rewritten = changes.iter().filter(|one| one.kind == Kind::Fragment).flat_map(|one| {
@@ -54,7 +54,11 @@ pub(super) fn describe(
     let mut subjects = subjects(changes, contents, &mut expressions);
     run_samples(&mut subjects, versions, (&expressions, at_ms), &mut budget);
     for subject in &subjects {
-        subject.write(&mut changes[subject.change]);
+        let change = &mut changes[subject.change];
+        subject.write(change);
+        if change.action == Action::Changed {
+            change.details.extend(subject.through_cells(&comparison.changed_columns));
+        }
     }
 
     // A rule stays listed under its fragment unless its words or its results differ.
@@ -244,6 +248,25 @@ impl Subject {
         if !self.is_worded() {
             change.details.extend(self.measured(change.kind));
         }
+    }
+
+    /// Says that changed cells may be the only cause. A lookup compiles to its cells, so an edit cannot be ruled out.
+    fn through_cells(&self, columns: &BTreeSet<String>) -> Option<Aspect> {
+        let edits = self.edits();
+        let may_read = |column: &&str| {
+            edits.iter().any(|(_, terms)| {
+                let mut worded = terms.iter().flatten().filter(|term| term.is_whole);
+                worded.all(|term| term.text.contains(column))
+            })
+        };
+        let read = Vec::from_iter(columns.iter().map(String::as_str).filter(may_read).take(3));
+        let is_plausible = self.entry.is_none() && !self.is_worded() && !read.is_empty();
+        is_plausible.then(|| {
+            Aspect::note(format!(
+                "it may be unedited, and only look up the changed cells of {}",
+                read.join(" or ")
+            ))
+        })
     }
 
     /// Says how often the rule fires, in both versions.

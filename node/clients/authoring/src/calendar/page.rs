@@ -13,6 +13,8 @@ use super::Failure;
 
 /// Width of a timeline, in SVG user units.
 const WIDTH: f64 = 1_000.0;
+/// Number of equal parts into which the grid divides the period: four days each, by default.
+const COLUMNS: i64 = 7;
 /// Maximum number of occurrences listed per timer. The text output lists all.
 const LISTED_MAX: usize = 100;
 
@@ -48,9 +50,12 @@ pub(super) fn markup(
             table class="timelines" {
                 tr {
                     td {}
-                    td class="wide" { div class="axis soft" {
-                        // The weekday and the date.
-                        @for ms in [from_ms, from_ms.midpoint(to_ms), to_ms] { span { (format!("{:.14}", zone.text(ms))) } }
+                    td class="wide" { div class="axis days soft" {
+                        // The weekday and the date at each line of the grid.
+                        @for column in 0..COLUMNS {
+                            @let text = zone.text(from_ms + (to_ms - from_ms) / COLUMNS * column);
+                            span { (format!("{text:.3}")) br; (text.get(9..14).unwrap_or_default()) }
+                        }
                     } }
                     td {}
                 }
@@ -119,6 +124,10 @@ fn timeline(windows: &[&Window], is_band: bool, from_ms: i64, to_ms: i64) -> Mar
     let at = |ms: i64| (ms.clamp(from_ms, to_ms) - from_ms) as f64 / period_ms * WIDTH;
     html! {
         svg class="bar" viewBox="0 0 1000 10" preserveAspectRatio="none" aria-hidden="true" {
+            @for column in 1..COLUMNS {
+                @let x = format!("{:.1}", WIDTH * column as f64 / COLUMNS as f64);
+                line x1=(x) x2=(x) y2="10" {}
+            }
             @for window in windows {
                 @let (start, end) = (at(window.start_ms), at(window.end_ms));
                 rect class="v0" x=(format!("{start:.1}")) width=(format!("{:.1}", (end - start).max(2.0)))

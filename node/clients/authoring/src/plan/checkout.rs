@@ -38,8 +38,8 @@ impl Checkout<'_> {
     }
 }
 
-/// Digits alone are more likely a build number or a date.
-fn is_hash(text: &str) -> bool {
+/// Returns whether a revision looks like a commit. Digits alone are more likely a build number or a date.
+pub fn is_hash(text: &str) -> bool {
     (7..=64).contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_hexdigit())
         && text.parse::<u64>().is_err()

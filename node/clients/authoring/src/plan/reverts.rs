@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_cli::output;
 use cairn_client::channel;
 use cairn_client::compare::Downloads;
+use cairn_console::editor::one_off;
 use cairn_gossip::BundleRef;
 use cairn_ruleset::plan::reverts::{self, Undoes, Undone};
 use cairn_ruleset::plan::settings::{Settings, differences};
@@ -42,6 +43,9 @@ pub struct Revert {
     /// The live value and the planned one; `None` if absent.
     old: Option<String>,
     new: Option<String>,
+    /// The dates that stand for `old` and `new` in a sentence, if they are one-off events.
+    #[serde(skip)]
+    dates: [Option<String>; 2],
     /// The release that is reverted, or the version that was rolled back.
     version: String,
     rolled_back: bool,
@@ -58,20 +62,31 @@ impl Revert {
     pub fn removes_declaration(&self) -> bool {
         self.new.is_none() && self.part.is_empty() && self.field.is_none()
     }
+
+    /// Whether it removes a timer, or an override during that.
+    pub fn cancels(&self, timer: &str) -> bool {
+        let words = Vec::from_iter(self.part.split([' ', ',']));
+        let is_during =
+            self.kind == "param" && words.windows(2).any(|pair| pair == ["during", timer]);
+        self.new.is_none() && (is_during || self.kind == "timer" && self.name == timer)
+    }
 }
 
 impl fmt::Display for Revert {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.kind, format!("{} {}", self.name, self.part).trim_end())?;
         self.field.iter().try_for_each(|field| write!(f, " {field}"))?;
-        match (&self.old, &self.new) {
+        match (
+            self.dates[0].as_ref().or(self.old.as_ref()),
+            self.dates[1].as_ref().or(self.new.as_ref()),
+        ) {
             // Their values are digests.
             (Some(_), Some(_)) if ["rules", "file"].contains(&self.kind) => {
                 write!(f, ": the change")?
             }
             (Some(old), Some(new)) => write!(f, ": {old} → {new}")?,
             (Some(old), None) => write!(f, ": removing {old}")?,
-            (None, new) => write!(f, ": adding {}", new.as_deref().unwrap_or_default())?,
+            (None, new) => write!(f, ": adding {}", new.map_or("", String::as_str))?,
         }
         let verb = if self.rolled_back { "brings back" } else { "reverts" };
         write!(f, " {verb} {}", self.version)?;
@@ -272,6 +287,7 @@ async fn search(
             setting.as_ref().map(|one| one.to_string().chars().take(VALUE_CHARS_MAX).collect())
         });
         Revert {
+            dates: [&change.old, &change.new].map(|setting| one_off(setting.as_ref()?)),
             kind: change.key.kind,
             name: change.key.name.clone(),
             part: change.key.part.clone(),

@@ -138,6 +138,20 @@ fn the_edit_is_followed_by_its_largest_consequence() {
 }
 
 #[test]
+fn a_rule_without_words_names_the_changed_cells_that_it_may_look_up() {
+    let rules = r#"ruleset "t" {;dialect = 1;context = "t@1";}
+trigger "up" { fields = { level = int(0, 200) } }
+data_table "items" {;from = "items.csv";key = "id";column "id" { type = int };column "price" { type = int(0, 999) };}
+rule "pay" {;on = up;emit "pay" { coins = lookup(data.items.price, trigger.level) };}
+---id,price
+ROWS
+200,7"#;
+    let ([written, old], [new, _]) = (versions(rules, &[], 0), versions(rules, &[], 1));
+    contains(&views(&old, &new)[0], &["only look up the changed cells of data.items.price"]);
+    assert!(!views(&written, &new)[0].contains("may be unedited"));
+}
+
+#[test]
 fn a_rule_without_words_is_run_on_generated_inputs() {
     let rule = r#"rule "a" {;on = kill;when = trigger.zone == "crypt" && trigger.level % <50|2> == 0;emit "x" { n = 5 };}"#;
     let text = plan(rule, [false; 2]);

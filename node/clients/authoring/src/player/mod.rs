@@ -57,7 +57,7 @@ pub fn markup(
         html! { @if tables.contains(&table) { a href=(format!("#chances-{name}")) { (name) } } @else { (name) } }
     };
     let fired = rules.iter().filter(|one| one.state == State::Fires).count();
-    let loot: Vec<_> = rules.iter().flat_map(|one| &one.outcomes).flat_map(drops).collect();
+    let loot: Vec<_> = drops(rules.iter().flat_map(|one| &one.outcomes));
     Ok(html! {
         p id="result" class="notice moving" {
             strong { @if loot.is_empty() { "No loot drops." } @else { "Loot: " (join_names(&loot)) "." } }
@@ -88,8 +88,17 @@ fn name(tables: &[TableDef], table: u16) -> &str {
     tables.get(usize::from(table)).map_or("?", |def| &def.name)
 }
 
-fn drops(outcome: &Outcome<'_>) -> Vec<String> {
-    outcome.loot.iter().map(|drop| format!("{} ×{}", drop.item, drop.count)).collect()
+/// Lists the items that outcomes drop, each once, with its total count.
+fn drops<'a>(outcomes: impl IntoIterator<Item = &'a Outcome<'a>>) -> Vec<String> {
+    let mut totals: Vec<(String, u64)> = Vec::new();
+    for drop in outcomes.into_iter().flat_map(|outcome| &outcome.loot) {
+        let (item, count) = (drop.item.to_string(), u64::from(drop.count));
+        match totals.iter_mut().find(|(known, _)| *known == item) {
+            Some((_, total)) => *total += count,
+            None => totals.push((item, count)),
+        }
+    }
+    totals.into_iter().map(|(item, count)| format!("{item} ×{count}")).collect()
 }
 
 fn result(verdict: &Verdict<'_>, kill: Option<&KillStatus>) -> Markup {
@@ -103,7 +112,7 @@ fn result(verdict: &Verdict<'_>, kill: Option<&KillStatus>) -> Markup {
         @if let Some(kill) = kill { small { "Kill switch by " (kill.actor) ": “" (kill.reason) "”" } }
         @for outcome in &verdict.outcomes { div {
             @let payload = outcome.payload.iter().map(|(name, value)| format!("{name} = {value}"));
-            @let values: Vec<_> = drops(outcome).into_iter().chain(payload).collect();
+            @let values: Vec<_> = drops([outcome]).into_iter().chain(payload).collect();
             (outcome.name) @if !values.is_empty() { ": " (join_names(&values)) }
         } }
     }

@@ -50,6 +50,25 @@ impl<'a> Dependent<'a> {
         later.filter(|one| one.get("arm").is_none())
     }
 
+    /// The parameter's earlier overrides by time or player, which win over this one and over the default.
+    pub(super) fn earlier(&self) -> impl Iterator<Item = Block<'a>> {
+        let start = self.block.raw.inside.start;
+        let is_targeted = |one: &Block<'_>| {
+            ["audience", "from", "until", "during"].iter().any(|name| one.get(name).is_some())
+        };
+        self.param.children("override").filter(move |one| {
+            one.raw.inside.start < start && one.get("arm").is_none() && is_targeted(one)
+        })
+    }
+
+    /// The parameter's override that has the same other conditions, and no arm.
+    pub(super) fn plain_twin(&self) -> Option<Block<'a>> {
+        const CONDITIONS: [&str; 6] = ["zone", "shard", "audience", "from", "until", "during"];
+        let is_twin =
+            |one: &Block<'_>| CONDITIONS.iter().all(|name| one.get(name) == self.block.get(name));
+        self.param.children("override").find(|one| one.get("arm").is_none() && is_twin(one))
+    }
+
     /// Renders the parameter, the value and the other conditions.
     pub(super) fn markup(&self) -> Markup {
         html! {

@@ -365,6 +365,10 @@ fn timer_inputs(timer: Block<'_>) -> Vec<Input<'_>> {
         ),
         input("every", "Period", "A duration, such as 1h30m."),
     ];
+    // A one-off event is moved by its dates. Its end can also change here, because an active one cannot be cancelled.
+    if timer.period().is_some() {
+        return vec![Input { optional: false, ..input("until", "Until", UNTIL_HELP) }];
+    }
     let present = schedule.into_iter().filter(|input| input.source().is_some());
     let duration = input("duration", "Duration", "How long it stays active, such as 2h.");
     let until = input("until", "Until", UNTIL_HELP);

@@ -64,6 +64,9 @@ pub fn values(
 
 fn value(setting: Option<&Setting>) -> Markup {
     let Some(setting) = setting else { return html! { span class="soft" { "absent" } } };
+    if let Some(dates) = super::one_off(setting) {
+        return html! { (dates) };
+    }
     let schedule = words(&format!("{} {}", setting.get("cron"), setting.get("zone")));
     html! { (setting) @if let Some(schedule) = schedule { small { (schedule) } } }
 }

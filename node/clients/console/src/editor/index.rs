@@ -35,6 +35,7 @@ pub fn index(rules: &Rules<'_>, context: &Context, query: &str) -> String {
                 kind: if is_killed { DISABLED } else { title },
                 file: &block.file.name,
                 is_filed: *kind == "rule" && !is_killed,
+                is_group: false,
                 text,
                 is_notable: context.of(block).next().is_some()
                     || overrides_kill(block, context).is_some(),

@@ -77,6 +77,9 @@ impl Context {
                     | Part::Move
                     | Part::NewExperiment,
                 ) => {}
+                (Some(live), Some(_), _) if let Some(dates) = super::one_off(live) => {
+                    notes.push(note(format!("takes place {dates} in {version}."), None));
+                }
                 (None, ..) => notes.push(note(format!("is not in {version}."), None)),
                 (Some(live), None, _) => {
                     let url = if is_override {

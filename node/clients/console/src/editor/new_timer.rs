@@ -1,7 +1,9 @@
 //! The declaration that the form of a new event adds.
 
+use cairn_ruleset::plan::settings::Setting;
 use cairn_ruleset::schedule::cron::{MONTHS, number};
 use cairn_ruleset::schedule::{Zone, local_instant};
+use cairn_ruleset::value::parse_instant;
 
 use super::value::{instant_ms, quote};
 
@@ -133,6 +135,19 @@ pub(super) fn once<'a>(field: impl Fn(&str) -> &'a str, now_ms: i64) -> Result<A
         ("until", quote(&until)),
         ("except", except),
     ])
+}
+
+/// Describes a compiled timer by its dates, if [`once`] has written it.
+pub fn one_off(timer: &Setting) -> Option<String> {
+    let (name, end_ms) = (timer.get("zone"), parse_instant(timer.get("until")).ok()?);
+    let until = Zone::named(name)?.local(end_ms)?.format("%Y-%m-%d %H:%M").to_string();
+    let [from, until] = period(|attribute| match attribute {
+        "until" => until.clone(),
+        // The compiler derives it from the end.
+        "duration" => String::new(),
+        other => timer.get(other).to_owned(),
+    })?;
+    Some(format!("once, from {from} until {until} ({name})"))
 }
 
 /// Returns the start and the end of a timer that [`once`] has written, given its attributes.

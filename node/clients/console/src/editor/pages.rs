@@ -3,6 +3,7 @@
 use cairn_client::escape;
 use cairn_ruleset::schedule::zone_names;
 use cairn_types::failure::Failure;
+use cairn_types::text::sanitize;
 use maud::{Markup, PreEscaped, html};
 
 use super::experiment;
@@ -13,6 +14,7 @@ use crate::arguments::Fields;
 use crate::page::subpage;
 use crate::parts::{confirmation, sentence};
 use crate::schedule::words;
+use crate::view::grouped;
 
 /// Renders a whole page of the editor.
 pub fn page(title: &str, body: &Markup) -> String {
@@ -28,6 +30,12 @@ pub(super) fn page_with(title: &str, actions: &Markup, body: &Markup) -> String 
         script src="/edit/editor.js" {}
     };
     subpage(&format!("{title} – Cairn"), "", false, &body)
+}
+
+/// Puts a line above a page's content. Users' text cannot contain the tag, because `maud` escapes that.
+pub fn with_banner(page: &str, banner: &Markup) -> String {
+    const TITLE: &str = "<div class=\"title\">";
+    page.replacen(TITLE, &format!("{}{TITLE}", sanitize(&banner.0)), 1)
 }
 
 /// Renders a failure with its diagnostics or failed tests, and moves the focus to it.
@@ -56,10 +64,22 @@ pub(super) fn schedule(block: Block<'_>) -> Option<String> {
     }
 }
 
+/// Returns a parameter's default for display. A number has its thousands separated.
+fn default(param: Block<'_>) -> String {
+    let source = param.get("default").unwrap_or_default();
+    let (sign, digits) = source.split_at(usize::from(source.starts_with('-')));
+    let (whole, fraction) = digits.split_at(digits.find('.').unwrap_or(digits.len()));
+    match whole.parse::<u64>() {
+        Ok(whole) if source.parse::<f64>().is_ok() => format!("{sign}{}{fraction}", grouped(whole)),
+        _ => param.text("default"),
+    }
+}
+
 pub(super) fn summary(block: Block<'_>) -> String {
     let share = block.get("share").and_then(|share| Kind::Percent.show(share));
     match (block.raw.kind, share, block.get("players")) {
-        ("param", ..) => format!("{:.60} {}", block.text("default"), block.text("unit")),
+        ("param", ..) => format!("{:.60} {}", default(block), block.text("unit")),
+        ("timer", ..) if block.period().is_some() => String::new(),
         ("loot_table", ..) => match block.children("entry").count() {
             1 => "1 entry".to_owned(),
             count => format!("{count} entries"),
@@ -416,7 +436,14 @@ fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Markup {
 }
 
 /// Renders the form that publishes the reviewed rules. `confirm` is the value that confirms their reverts, if any.
-pub fn publish_form(token: &str, version: &str, revision: &str, confirm: Option<&str>) -> Markup {
+/// `controls` replace its button.
+pub fn publish_form(
+    token: &str,
+    version: &str,
+    revision: &str,
+    confirm: Option<&str>,
+    controls: Option<Markup>,
+) -> Markup {
     html! {
         h2 { "Publish" }
         form class="card" method="post" autocomplete="off" {
@@ -427,7 +454,7 @@ pub fn publish_form(token: &str, version: &str, revision: &str, confirm: Option<
                 p { label for="revision" { "Revision" } input id="revision" name="revision" value=(revision) placeholder="optional: a commit or ticket"; }
             }
             @if let Some(value) = confirm { (confirmation(value)) }
-            button class="main" { "Publish" }
+            @match controls { Some(controls) => (controls), None => button class="main" { "Publish" } }
         }
     }
 }

@@ -71,7 +71,8 @@ impl Removal<'_> {
 
     /// Returns the edited files. That of the declaration is last, so that the rules compile after each write.
     ///
-    /// The values of the arm `kept` become the defaults. An override with other conditions only loses its arm.
+    /// The values of the arm `kept` become the defaults. An override with other conditions only loses its arm, or
+    /// gives its value to the override that has just those conditions.
     pub fn apply(&self, kept: Option<&str>) -> Vec<Rewrite> {
         let mut files = BTreeMap::from([((true, self.block.file), Vec::new())]);
         for one in &self.overrides {
@@ -87,6 +88,14 @@ impl Removal<'_> {
                     let old = one.param.get("default").unwrap_or("");
                     let new = one.block.get("value").map(|new| replacement(old, new));
                     patch.set(one.param.raw, "default", new);
+                    patch.remove_block(one.block.raw);
+                } else if let Some(plain) = one.plain_twin() {
+                    let old = plain.get("value").unwrap_or("");
+                    patch.set(
+                        plain.raw,
+                        "value",
+                        one.block.get("value").map(|new| replacement(old, new)),
+                    );
                     patch.remove_block(one.block.raw);
                 } else {
                     patch.set(one.block.raw, "arm", None);
@@ -193,7 +202,7 @@ impl Removal<'_> {
         html! {
             p { "This removes the experiment and the overrides of its arms. Other overrides still apply." }
             fieldset {
-                legend { "From now on, all players get" }
+                legend { "From now on, players get" }
                 @for arm in arm_names(self.block) { p {
                     (choice(arm, html! { "The values of " strong { (arm) } }))
                     @let own: Vec<_> = self.overrides.iter().filter(|one| one.arm() == Some(arm)).collect();
@@ -203,6 +212,9 @@ impl Removal<'_> {
                         @if !one.conditions().is_empty() { ", still as an override with these conditions" }
                         @else if one.block.get("value") == one.param.get("default") { ", which is the default" }
                         @else { ", as the default instead of " (summary(one.param).trim()) }
+                        @for earlier in one.earlier() {
+                            ". As in this arm, an earlier override wins where it applies: " (earlier.text("value"))
+                        }
                         @for later in one.hidden().filter(|_| one.conditions().is_empty()) {
                             ". " strong { "Unlike in this arm," } " this override then wins over it: " (summary(later).trim())
                         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::ir::{CounterDef, FieldDef, Slot, TriggerDef, Type};
 use cairn_ruleset::value::{self, Value, duration_text};
+use cairn_types::evaluate::PityMap;
 use cairn_types::failure::Failure;
 use cairn_types::{bits, suggest};
 use maud::{Markup, html};
@@ -18,9 +19,10 @@ pub struct Event {
     pub fields: Vec<(String, Value)>,
     pub counters: BTreeMap<String, u64>,
     pub seed: u64,
+    pub pity: PityMap,
 }
 
-/// The inputs are named `trigger`, `trigger.FIELD`, `seed` and `rate.COUNTER`.
+/// The inputs are named `trigger`, `trigger.FIELD`, `seed`, `rate.COUNTER` and `pity.TABLE.ENTRY`.
 pub struct Form<'a> {
     contents: &'a Contents,
     sent: &'a Fields,
@@ -76,13 +78,22 @@ impl<'a> Form<'a> {
             });
             Ok((def.name.clone(), value?))
         };
-        let counter = |def: &CounterDef| match self.typed(&counter_name(def)) {
-            "" => Ok((def.name.clone(), 0)),
-            text => text.parse().map(|count| (def.name.clone(), count)).map_err(|_| {
-                Failure::usage(format!("{}: `{text:.128}` is not a count", def.name))
+        let count = |input: &str, label: &str| match self.typed(input) {
+            "" => Ok(0),
+            text => text.parse::<u64>().map_err(|_| {
+                Failure::usage(format!("{label}: `{text:.128}` is not a count"))
                     .hint("enter a whole number from 0")
             }),
         };
+        let counter =
+            |def: &CounterDef| Ok((def.name.clone(), count(&counter_name(def), &def.name)?));
+        let mut pity = PityMap::new();
+        for (name, table, entry) in self.pities().filter(|(name, ..)| !self.typed(name).is_empty())
+        {
+            pity.entry(table.to_owned())
+                .or_default()
+                .insert(entry.to_owned(), count(&name, entry)?);
+        }
         let seed = match self.typed("seed") {
             "" => 0,
             text => bits::seed(text)
@@ -91,9 +102,25 @@ impl<'a> Form<'a> {
         Ok(Some(Event {
             trigger: trigger.name.clone(),
             fields: trigger.fields.iter().map(field).collect::<Result<_, Failure>>()?,
-            counters: schema.counters.iter().map(counter).collect::<Result<_, _>>()?,
+            counters: schema.counters.iter().map(counter).collect::<Result<_, Failure>>()?,
             seed,
+            pity,
         }))
+    }
+
+    /// Returns the input's name, the table and the entry of each pity.
+    fn pities(&self) -> impl Iterator<Item = (String, &'a str, &'a str)> {
+        self.contents.tables.iter().flat_map(|table| {
+            let entries =
+                table.pities.iter().filter_map(|pity| table.entries.get(usize::from(pity.entry)));
+            entries.map(|entry| {
+                (
+                    format!("pity.{}.{}", table.name, entry.name),
+                    table.name.as_str(),
+                    entry.name.as_str(),
+                )
+            })
+        })
     }
 
     fn value(&self, def: &FieldDef, now_ms: i64) -> Result<Value, String> {
@@ -145,18 +172,30 @@ impl<'a> Form<'a> {
                     summary { "Counters, which are 0 unless you enter them" }
                     div class="pair narrow" { @for def in &schema.counters { (self.counter(def)) } }
                 } }
+                @if self.pities().next().is_some() { details open[self.pities().any(|(name, ..)| !self.typed(&name).is_empty())] {
+                    summary { "The player's pity counts, which are 0 unless you enter them" }
+                    div class="pair narrow" { @for (name, table, entry) in self.pities() {
+                        (input(&name, entry, self.typed(&name), &format!("Misses so far in {table}."), None))
+                    } }
+                } }
             }
         } }
     }
 
     fn field(&self, def: &FieldDef) -> Markup {
         let (name, text, slot) = (field_name(def), self.text(def), def.slot);
+        // The page has inputs of its own with these names.
+        let label = if ["zone", "shard", "player", "time"].contains(&def.name.as_str()) {
+            &name
+        } else {
+            &def.name
+        };
         if !matches!(slot.ty, Type::Bool | Type::Enum(_)) {
             let picker = (slot.ty == Type::Instant).then_some("datetime-local");
-            return input(&name, &def.name, &text, &self.help(slot), picker);
+            return input(&name, label, &text, &self.help(slot), picker);
         }
         html! { p {
-            label for=(name) { (def.name) }
+            label for=(name) { (label) }
             select id=(name) name=(name) { @for raw in slot.min..=slot.max {
                 @let option = self.nearest(slot, raw).to_string();
                 option value=(option) selected[option == text] { (option) }

@@ -15,13 +15,14 @@ use cairn_ruleset::plan::settings::differences;
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::kills::KillStatus;
 use tokio::runtime::Handle;
 
 use super::Editor;
 use crate::operating::kill;
 
 /// A form opens without live values after this time, so that an outage does not stop editing.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Number of occurrences that a timer's form lists.
 const NEXT_COUNT: usize = 5;
 
@@ -101,18 +102,10 @@ impl Editor {
     /// Returns what the channel's kill switches disable in a version.
     /// Unless the version `is_live`, the page must also open beside an agent that hangs.
     pub(super) fn killed(&self, contents: &Contents, is_live: bool) -> Result<Killed, Failure> {
-        let mut killed = Killed::new();
-        let Some(channel) = &self.channel else { return Ok(killed) };
+        let Some(channel) = &self.channel else { return Ok(Killed::new()) };
         let client = self.client.with_timeout(if is_live { TIMEOUT } else { TIMEOUT / 5 });
         let known = Handle::current().block_on(kill::read(&client, Some(channel)))?;
-        for kill in known.kills.iter().filter(|kill| kill.off) {
-            // A fragment's kill switch covers the rules that it has now, and those that it had.
-            let fragment = contents.fragments.iter().filter(|code| code.meta.name == kill.rule);
-            let rules = fragment.flat_map(|code| &code.meta.rules).map(|rule| &rule.name);
-            let names = rules.chain(&kill.rules).chain([&kill.rule]);
-            killed.extend(names.map(|name| (name.clone(), kill.clone())));
-        }
-        Ok(killed)
+        Ok(by_name(contents, known.kills.iter().filter(|kill| kill.off)))
     }
 
     /// Returns what a page shows besides `sources`. `timer` is the one that it edits.
@@ -140,6 +133,22 @@ impl Editor {
         context.error = fill().err().map(|failure| failure.message);
         context
     }
+}
+
+/// Returns the kill switch of each name that `kills` disable in a version.
+pub(super) fn by_name<'a>(
+    contents: &Contents,
+    kills: impl Iterator<Item = &'a KillStatus>,
+) -> Killed {
+    let mut killed = Killed::new();
+    for kill in kills {
+        // A fragment's kill switch covers the rules that it has now, and those that it had.
+        let fragment = contents.fragments.iter().filter(|code| code.meta.name == kill.rule);
+        let rules = fragment.flat_map(|code| &code.meta.rules).map(|rule| &rule.name);
+        let names = rules.chain(&kill.rules).chain([&kill.rule]);
+        killed.extend(names.map(|name| (name.clone(), kill.clone())));
+    }
+    killed
 }
 
 /// Lists a timer's next occurrences in its own zone.

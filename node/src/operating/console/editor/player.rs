@@ -17,46 +17,95 @@ use cairn_runtime::live::{EvalRequest, InputValue, Location};
 use cairn_sdk::Kills;
 use cairn_types::failure::Failure;
 use cairn_types::query::Query;
+use cairn_types::status::Status;
 use cairn_types::value::ParamValue;
 use maud::{Markup, html};
+use tokio::runtime::Handle;
 
+use super::live::TIMEOUT;
 use super::views::Subject;
 use super::{Editor, Shared, field, handle};
 
 const INPUTS: [[&str; 3]; 5] = [
     ["player", "Player", "The id, UUID or name that the game sends. Empty means no player."],
     ["at", "Time", "Such as 2027-01-08 18:00. Empty means now."],
-    ["time_zone", "Time zone", "For a time that does not end in Z or an offset."],
-    ["zone", "Zone", "The server's zone, if it has one."],
-    ["shard", "Shard", "The server's shard, if it has one."],
+    ["time_zone", "Your time zone", "For a time that does not end in Z or an offset."],
+    [
+        "zone",
+        "Server's zone",
+        "For overrides by zone. Empty means that of the agent, if it has one.",
+    ],
+    ["shard", "Server's shard", "For overrides by shard, if the server has one."],
+];
+
+const CHOICES: [[&str; 2]; 4] = [
+    ["", "The version of that time"],
+    ["canary", "The canaries' version of that time"],
+    ["live", "Today's live version"],
+    ["saved", "The saved rules"],
 ];
 
 pub(super) async fn show(editor: Shared, uri: Uri, Query(fields): Query<Fields>) -> Response {
     handle(editor, uri, move |editor| {
+        // The saved rules also open in an outage.
+        let client = editor.client.with_timeout(TIMEOUT / 5);
+        let status = Handle::current().block_on(client.read::<Status>("/v1/status"));
         Ok(editor.lookup(
             ("A player's rules and values", &INPUTS),
-            &fields,
+            (&fields, &CHOICES),
+            editor.player_subject(&fields, &status),
             |subject| Form::new(&subject.rules.version.contents, &fields).markup(),
-            |subject, kills| editor.player(subject, kills, &fields),
+            |subject, kills| {
+                let zone = status.as_ref().ok().and_then(|status| status.zone.as_deref());
+                editor.player(subject, kills, &fields, zone)
+            },
         ))
     })
     .await
 }
 
+/// Returns the time that was entered, if one was.
+fn entered_ms(fields: &Fields) -> Result<Option<i64>, Failure> {
+    let time = Some(field(fields, "at")).filter(|text| !text.is_empty());
+    time.map(|time| instant_ms(time, field(fields, "time_zone")).map_err(Failure::usage))
+        .transpose()
+}
+
 impl Editor {
+    fn player_subject(
+        &self,
+        fields: &Fields,
+        status: &Result<Status, Failure>,
+    ) -> Result<Subject, Failure> {
+        let (now_ms, is_by_time) =
+            (plan::instant(None)?, ["", "canary"].contains(&field(fields, "rules")));
+        // An invalid time is reported with the answer, below the trigger's fields.
+        let at_ms = entered_ms(fields).ok().flatten().filter(|ms| *ms < now_ms);
+        let at_ms =
+            at_ms.or((field(fields, "rules") == "canary").then_some(now_ms)).filter(|_| is_by_time);
+        let Some((at_ms, channel)) = at_ms.zip(self.channel.as_ref()) else {
+            return self.subject(fields);
+        };
+        let past = self.past(
+            channel,
+            at_ms.try_into().unwrap_or(0),
+            status.as_ref().map_err(Clone::clone)?,
+            fields,
+        )?;
+        past.map_or_else(|| self.subject(fields), Ok)
+    }
+
     fn player(
         &self,
         subject: &Subject,
         kills: &Killed,
         fields: &Fields,
+        agent_zone: Option<&str>,
     ) -> Result<Markup, Failure> {
         let given = |name| Some(field(fields, name)).filter(|text| !text.is_empty());
-        let scope = Scope::new(given("zone"), given("shard"))
+        let scope = Scope::new(given("zone").or(agent_zone), given("shard"))
             .map_err(|error| Failure::usage(error.to_string()))?;
-        let now_ms = match given("at") {
-            Some(time) => instant_ms(time, field(fields, "time_zone")).map_err(Failure::usage)?,
-            None => plan::instant(None)?,
-        };
+        let now_ms = entered_ms(fields)?.map_or_else(|| plan::instant(None), Ok)?;
         let player = player_id(field(fields, "player"));
         let query = targeting::Query { scope: &scope, player, now_ms };
         let version = &subject.rules.version;
@@ -87,6 +136,7 @@ fn request(event: Event, query: targeting::Query<'_>) -> EvalRequest {
         location: Location { zone: query.scope.zone.clone(), shard: query.scope.shard.clone() },
         now_ms: Some(query.now_ms),
         counters: event.counters,
+        pity: event.pity,
         ..EvalRequest::default()
     }
 }
@@ -139,7 +189,7 @@ fn values(
     Ok(html! {
         h2 { "Values" }
         p {
-            "At " (instant_text(now_ms)) ", "
+            "At " (instant_text(now_ms)) @if let Some(zone) = &query.scope.zone { ", in the zone " (zone) } ", "
             @if query.player == 0 { "without a player." }
             @else if groups.is_empty() { "player " (query.player) " is in no audience or arm." }
             @else { "player " (query.player) " is in " (groups.join(", ")) "." }

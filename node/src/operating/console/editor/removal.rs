@@ -43,6 +43,9 @@ impl Editor {
             let message = "its files have changed since this form was opened, or the form is from another console";
             Err(Failure::new(Exit::Conflict, message).hint("check it, and confirm again"))
         };
+        if result.is_ok() && kind == "timer" {
+            self.cancelled.insert(name.to_owned());
+        }
         Ok(match &result {
             Ok(()) => Redirect::to("/edit/plan?saved").into_response(),
             Err(failure) => (status(failure), form(Some(failure))).into_response(),

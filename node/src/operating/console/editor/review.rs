@@ -50,7 +50,10 @@ pub(super) async fn submit(
         editor
             .check_confirmed(&sent)
             .and_then(|()| editor.publish(draft, &sent))
-            .inspect(|_| editor.saves.clear())
+            .inspect(|_| {
+                editor.saves.clear();
+                editor.cancelled.clear();
+            })
             .or_else(|failure| editor.review(&query, &sent, Some(&failure)))
     })
     .await
@@ -123,7 +126,9 @@ impl Editor {
             versions.push((one.heading.clone(), one.download(&downloads).await?));
         }
         let sources = (New::Local(new), Some(Checkout::Path(&self.workspace.rules)));
-        let found = reverts::find(&downloads, &current, sources, REVERTS_TIMEOUT).await;
+        let mut found = reverts::find(&downloads, &current, sources, REVERTS_TIMEOUT).await;
+        // The designer has confirmed these already.
+        found.reverts.retain(|one| !self.cancelled.iter().any(|event| one.cancels(event)));
         let known: Versions =
             self.client.read(&format!("/v1/versions?channel={}", escape(name))).await?;
         Ok(Baseline {
@@ -140,6 +145,7 @@ impl Editor {
         let draft = self.verify(self.read()?)?;
         let (token, warnings, cases) =
             (self.publish_token(&draft), draft.warnings(), draft.compiled.cases.len());
+        let git = self.workspace.git.as_ref().map(|_| self.git_state(&draft.compiled).ok());
         let new = Version::compiled(&self.workspace.rules, draft.compiled)?;
         let baseline = Handle::current().block_on(self.baseline(&new));
         let olds = baseline.as_ref().map_or(&[][..], |baseline| &baseline.versions);
@@ -181,7 +187,9 @@ impl Editor {
                     }
                     @let version = sent.get("version").cloned().unwrap_or_else(|| next_version(published));
                     @let revision = sent.get("revision").cloned().or_else(|| commit_of(rules, &new));
-                    (pages::publish_form(&token, &version, &revision.unwrap_or_default(), self.confirmation(baseline).as_deref()))
+                    @if let Some(Some(state)) = &git { (self.uncommitted_form(state, true)) }
+                    @let controls = git.as_ref().map(|state| self.publish_controls(state.as_ref()));
+                    (pages::publish_form(&token, &version, &revision.unwrap_or_default(), self.confirmation(baseline).as_deref(), controls))
                 }
             }
         };
@@ -189,13 +197,14 @@ impl Editor {
         Ok((error.map_or(StatusCode::OK, status), Html(pages::page(title, &body))).into_response())
     }
 
-    fn publish(&self, draft: Draft, sent: &Fields) -> Page {
+    fn publish(&mut self, draft: Draft, sent: &Fields) -> Page {
         let version = field(sent, "version");
         build::check_version(version)?;
         let key = keys::signing_key(
             &directive::key_dir(self.session.node.keys.path())?,
             Role::Publisher,
         )?;
+        self.share_version(&draft.compiled, sent)?;
         let built =
             local::bundle(&self.workspace.rules, draft.compiled, version, field(sent, "revision"))?;
         let warning = publish::compatibility_warning(&built.manifest, &built.blobs);
@@ -209,6 +218,7 @@ impl Editor {
                 "✓ Signed with your key, digest " code { (stored.digest.short()) }
                 @if let Some(storage) = &stored.storage { "; " (publish::describe_storage(storage)) }
             }
+            @if sent.contains_key("unpushed") { p class="notice look" { "Its commits are not pushed, so colleagues lack its sources. " a href="/edit/git" { "Push them" } " once that works." } }
             @if let Some(warning) = warning { p class="notice look" { "Warning: " (warning) } }
             p { "Players get this version when it is rolled out. A channel can require a second person for that." }
             @if let Some(name) = channels.first() { p class="buttons" {

@@ -21,14 +21,16 @@ use super::{Editor, Shared, field, handle, status};
 /// The rules that a page describes.
 pub(super) struct Subject {
     pub(super) rules: Traced,
-    description: String,
+    pub(super) description: Markup,
+    /// The kills of a past moment; `None` for today's.
+    pub(super) kills: Option<Killed>,
     /// The channel on which they are live; `None` for the saved rules.
     pub(super) channel: Option<String>,
 }
 
 impl Editor {
     /// Returns the live version, or the saved rules on request or if nothing is live.
-    fn subject(&self, query: &Fields) -> Result<Subject, Failure> {
+    pub(super) fn subject(&self, query: &Fields) -> Result<Subject, Failure> {
         // An error in the checkout must not hide the live version.
         let sources = self.read()?;
         let mut blocks = sources.iter().flat_map(|file| scan_blocks(&file.text));
@@ -39,37 +41,46 @@ impl Editor {
             _ => None,
         };
         let Some((current, version)) = live else {
-            let description = "The saved rules.".to_owned();
-            return Ok(Subject { rules: self.trace(&sources)?, description, channel: None });
+            let description = html! { "The saved rules." };
+            return Ok(Subject {
+                rules: self.trace(&sources)?,
+                description,
+                kills: None,
+                channel: None,
+            });
         };
         let canary = current.rollout.as_ref().and(current.version.as_ref());
         let except =
             canary.map(|name| format!(", except that canaries have {name}")).unwrap_or_default();
-        let description =
-            format!("Version {}, which is live on {}{except}.", version.label, current.channel);
-        Ok(Subject { rules: version.into(), description, channel: Some(current.channel) })
+        let description = html! { "Version " (version.label) ", which is live on " (current.channel) (except) "." };
+        Ok(Subject {
+            rules: version.into(),
+            description,
+            kills: None,
+            channel: Some(current.channel),
+        })
     }
 
     /// Renders a page that answers a query. `inputs` has each field's name, label and help, and `more` renders
-    /// the fields that depend on the rules.
+    /// the fields that depend on the rules. `choices` has the value and the label of each choice of rules.
     pub(super) fn lookup(
         &self,
         (title, inputs): (&str, &[[&str; 3]]),
-        query: &Fields,
+        (query, choices): (&Fields, &[[&str; 2]]),
+        subject: Result<Subject, Failure>,
         more: impl Fn(&Subject) -> Markup,
         answer: impl Fn(&Subject, &Killed) -> Result<Markup, Failure>,
     ) -> Response {
-        let subject = self.subject(query);
         let more = subject.as_ref().map(more).unwrap_or_default();
         let result = subject.and_then(|subject| {
             // Kill switches outlast releases, so they concern the saved rules too. Those also open in an outage.
-            let (kills, unknown) = match self.killed(&subject.rules.version.contents, subject.channel.is_some()) {
+            let (kills, unknown) = match subject.kills.clone().map_or_else(|| self.killed(&subject.rules.version.contents, subject.channel.is_some()), Ok) {
                 Ok(kills) => (kills, None),
                 Err(failure) if subject.channel.is_none() => (Killed::new(), Some(failure.message)),
                 Err(failure) => return Err(failure),
             };
             Ok(html! {
-                p class="soft" { (subject.description) @if let Some(reason) = unknown { " Kill switches are left out: " (sentence(&reason)) } }
+                p id="subject" class="soft" { (subject.description) @if let Some(reason) = unknown { " Kill switches are left out: " (sentence(&reason)) } }
                 @for param in kills.values().filter_map(KillStatus::param) {
                     p class="notice look" { "A kill switch disables the overrides of " strong { (param) } "." }
                 }
@@ -88,8 +99,7 @@ impl Editor {
                     p {
                         label for="rules" { "Rules" }
                         select id="rules" name="rules" {
-                            option value="live" { "The live version" }
-                            option value="saved" selected[field(query, "rules") == "saved"] { "The saved rules" }
+                            @for [value, label] in choices { option value=(value) selected[field(query, "rules") == *value] { (label) } }
                         }
                     }
                 }
@@ -147,7 +157,8 @@ pub(super) async fn calendar(editor: Shared, uri: Uri, Query(query): Query<Field
         let period = INPUTS.map(|[name, ..]| field(&query, name));
         Ok(editor.lookup(
             ("Calendar", &INPUTS),
-            &query,
+            (&query, &[["live", "The live version"], ["saved", "The saved rules"]]),
+            editor.subject(&query),
             |_| html! {},
             |subject, _| {
                 let drawn = calendar::markup(&subject.rules.version.contents, period);

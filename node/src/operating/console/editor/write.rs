@@ -6,7 +6,9 @@ use std::path::Path;
 use cairn_authoring::replace::replace;
 use cairn_console::editor::{Rewrite, pages};
 use cairn_ruleset::lang::Source;
+use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::text::name_list;
 use maud::{Markup, html};
 use tokio::runtime::Handle;
 
@@ -39,13 +41,31 @@ impl Editor {
         let names = files.iter().map(|file| file.name.as_str()).collect::<Vec<_>>().join(", ");
         let folder = cairn_sources::base(&self.workspace.rules)
             .map_err(|error| Failure::internal(format!("cannot find {names}: {error}")))?;
+        // A commit of such a file would include edits that nobody has asked to include.
+        let tracked = self.workspace.git.as_ref().map(|git| {
+            let names =
+                Vec::from_iter(files.iter().filter_map(|file| git.name_of_input(&file.name)));
+            (git.clone(), git.changed(&names), names)
+        });
         replace_all(&folder, files)?;
         self.previous = self.workspace.is_watched.then(|| sources.to_vec());
         let commit = |command| {
             let names: Vec<&str> = files.iter().map(|file| file.name.as_str()).collect();
             Handle::current().block_on(commit::run(command, &folder, &names, message))
         };
-        Ok(match self.workspace.commit.as_deref().map(commit) {
+        let committed = tracked.map(|(git, edited, names)| {
+            let result = edited.and_then(|edited| match &edited[..] {
+                [] => git.commit(&names, message),
+                edited => Err(Failure::new(
+                    Exit::Conflict,
+                    format!("{} has other changes that are not committed", name_list(edited)),
+                )),
+            });
+            result.map_err(|failure| {
+                failure.hint("the edit is saved, and the review offers to commit it")
+            })
+        });
+        Ok(match committed.or_else(|| self.workspace.commit.as_deref().map(commit)) {
             Some(Err(failure)) => pages::alert(&format!("{verb} {names}, but"), &failure),
             done => html! {
                 p class="notice well" role="status" { "✓ " (verb) " " @if done.is_some() { "and committed " } code { (names) } }

@@ -1,0 +1,136 @@
+//! Runs the installed `git`, without a shell or a prompt, and for a limited time.
+
+use std::ffi::OsStr;
+use std::io::{self, Read as _, Seek as _, Write as _};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use cairn_types::exit::Exit;
+use cairn_types::failure::Failure;
+
+/// The time for a command that contacts the remote. It is short, because a hotfix may be waiting.
+const REMOTE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time for any other, which may run the repository's hooks.
+const LOCAL_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_PERIOD_MAX: Duration = Duration::from_millis(50);
+/// Further error output is not shown.
+const ERROR_BYTES_MAX: u64 = 8 << 10;
+
+pub(super) struct Git {
+    command: Command,
+    name: &'static str,
+    input: Vec<u8>,
+}
+
+pub(super) struct Output {
+    pub(super) code: Option<i32>,
+    pub(super) stdout: Vec<u8>,
+    stderr: String,
+}
+
+impl Git {
+    /// `fixed` has the subcommand and its options, separated by spaces.
+    pub(super) fn new(folder: &Path, fixed: &'static str) -> Git {
+        let mut command = Command::new("git");
+        command
+            .args(["-c", "credential.interactive=false", "--literal-pathspecs"])
+            .args(fixed.split(' '));
+        // Git then asks neither the terminal nor a program for a password, and OpenSSH asks one that declines.
+        let no_prompts =
+            [("GIT_TERMINAL_PROMPT", "0"), ("GIT_ASKPASS", ""), ("GCM_INTERACTIVE", "never")];
+        command.envs(no_prompts).env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "false");
+        command.env("GIT_OPTIONAL_LOCKS", "0").current_dir(folder);
+        // Ctrl-C at the console must not interrupt a change of the checkout.
+        #[cfg(unix)]
+        std::os::unix::process::CommandExt::process_group(&mut command, 0);
+        Git { command, name: fixed.split(' ').next().unwrap_or_default(), input: Vec::new() }
+    }
+
+    /// Adds arguments. A name that a person chose must follow `--`, or begin with `refs/`.
+    pub(super) fn args(mut self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Git {
+        self.command.args(args);
+        self
+    }
+
+    pub(super) fn input(self, input: impl Into<Vec<u8>>) -> Git {
+        Git { input: input.into(), ..self }
+    }
+
+    /// Uses another index than the checkout's.
+    pub(super) fn index(mut self, file: &Path) -> Git {
+        self.command.env("GIT_INDEX_FILE", file);
+        self
+    }
+
+    /// Runs it, whatever its exit code.
+    pub(super) fn output(mut self) -> Result<Output, Failure> {
+        let timeout =
+            if ["fetch", "push"].contains(&self.name) { REMOTE_TIMEOUT } else { LOCAL_TIMEOUT };
+        let name = self.name;
+        match self.wait(timeout) {
+            Ok(Some(output)) => Ok(output),
+            Ok(None) => Err(Failure::new(
+                Exit::Timeout,
+                format!("`git {name}` did not finish in {} s", timeout.as_secs()),
+            )),
+            Err(error) => Err(Failure::internal(format!("cannot run `git {name}`: {error}"))
+                .hint("install Git 2.38 or later")),
+        }
+    }
+
+    /// Files take the place of pipes, which a child of Git could keep open.
+    fn wait(&mut self, timeout: Duration) -> io::Result<Option<Output>> {
+        let [mut stdin, mut stdout, mut stderr] =
+            [tempfile::tempfile()?, tempfile::tempfile()?, tempfile::tempfile()?];
+        stdin.write_all(&self.input).and_then(|()| stdin.rewind())?;
+        self.command
+            .stdin(Stdio::from(stdin))
+            .stdout(stdout.try_clone()?)
+            .stderr(stderr.try_clone()?);
+        let (mut child, began) = (self.command.spawn()?, Instant::now());
+        let status = loop {
+            match child.try_wait()? {
+                Some(status) => break status,
+                None if began.elapsed() >= timeout => {
+                    return child.kill().and_then(|()| child.wait()).map(|_| None);
+                }
+                None => std::thread::sleep(
+                    (began.elapsed() / 8).clamp(Duration::from_millis(1), POLL_PERIOD_MAX),
+                ),
+            }
+        };
+        let (mut out, mut error) = (Vec::new(), Vec::new());
+        stdout.rewind().and_then(|()| stdout.read_to_end(&mut out))?;
+        stderr.rewind().and_then(|()| stderr.take(ERROR_BYTES_MAX).read_to_end(&mut error))?;
+        Ok(Some(Output {
+            code: status.code(),
+            stdout: out,
+            stderr: String::from_utf8_lossy(&error).into_owned(),
+        }))
+    }
+
+    /// Returns its output. The failure of any other exit code than 0 has Git's own message.
+    pub(super) fn bytes(self) -> Result<Vec<u8>, Failure> {
+        let (name, output) = (self.name, self.output()?);
+        if output.code == Some(0) { Ok(output.stdout) } else { Err(output.failure(name)) }
+    }
+
+    pub(super) fn text(self) -> Result<String, Failure> {
+        Ok(String::from_utf8_lossy(&self.bytes()?).trim_end_matches(['\r', '\n']).to_owned())
+    }
+
+    /// Returns the items of an output in which each ends with a NUL.
+    pub(super) fn items(self) -> Result<Vec<String>, Failure> {
+        Ok(self.text()?.split_terminator('\0').map(str::to_owned).collect())
+    }
+}
+
+impl Output {
+    pub(super) fn failure(&self, name: &str) -> Failure {
+        Failure {
+            rendered: Some(self.stderr.clone()),
+            ..Failure::new(Exit::Conflict, format!("`git {name}` failed"))
+        }
+    }
+}
