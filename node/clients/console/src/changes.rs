@@ -38,6 +38,7 @@ pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
         room -= excerpt.details[1].len() + excerpt.lines[1].len();
         content(change, &excerpt, for_more)
     });
+    let edited = |one: &Reviewed| rule_change(one, badge(one.change.action));
     let list = |items: Vec<Markup>| {
         fold(
             &items,
@@ -47,9 +48,9 @@ pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
     };
     html! {
         @if review.comparison.is_empty() { p { "No semantic changes." } }
-        (list(rules.into_iter().map(rule_change).collect()))
+        (list(rules.into_iter().map(edited).collect()))
         (list(files.collect()))
-        (list(affected.into_iter().map(rule_change).collect()))
+        (list(affected.into_iter().map(|one| rule_change(one, ("badge", "affected"))).collect()))
         @if !moved.is_empty() { details id="moved" class="soft" {
             summary { (plural(moved.len(), "timer")) " moved to another index, which matters only to games that set timers by index" }
             @for one in &moved { (breaks(&one.change.breaks)) }
@@ -57,7 +58,7 @@ pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
         @for gap in &review.gaps { p class="soft" { "Not compared: " (gap) } }
         @if !fragments.is_empty() { details class="notice look" open[is_prominent] {
             summary { "The code of " (plural(rewritten, "rule")) " changed. No example of a difference was found, so review the source" }
-            (list(fragments.into_iter().map(rule_change).collect()))
+            (list(fragments.into_iter().map(edited).collect()))
         } }
     }
 }
@@ -93,11 +94,11 @@ pub(crate) fn amounts(all: &[Amount]) -> Markup {
     } } } }
 }
 
-fn rule_change(Reviewed { change, edits, effects, values, amounts }: &Reviewed) -> Markup {
+fn rule_change(Reviewed { change, edits, effects, values, amounts }: &Reviewed, badge: Badge) -> Markup {
     let render = |all: &[Line]| lines(all, change.action);
     html! {
         li {
-            (head(change.action, change.title().0, change.title().1))
+            (head(badge, change.title().0, change.title().1))
             (fold(edits, EDITS_SHOWN, render))
             @if !effects.is_empty() && !edits.is_empty() { p class="soft" { "Resulting chances:" } }
             (fold(effects, EFFECTS_SHOWN, render))
@@ -143,7 +144,7 @@ fn content(change: ContentChange<'_>, excerpt: &Excerpt, for_more: &str) -> Mark
     let whole = change.whole_lines(diff[0].len() + diff[1].len());
     html! {
         li {
-            (head(change.action, change.kind.word(), change.name))
+            (head(badge(change.action), change.kind.word(), change.name))
             p class="soft" { (change.totals) }
             (folded([&details[0], &details[1]], |all| lines(all, change.action)))
             (folded([&diff[0], &diff[1]], pre))
@@ -156,12 +157,18 @@ fn content(change: ContentChange<'_>, excerpt: &Excerpt, for_more: &str) -> Mark
     }
 }
 
-fn head(action: Action, kind: &str, name: &str) -> Markup {
-    let (class, verb) = match action {
+/// Its classes and its text.
+type Badge = (&'static str, &'static str);
+
+fn badge(action: Action) -> Badge {
+    match action {
         Action::Added => ("badge well", "added"),
         Action::Changed => ("badge moving", "changed"),
         Action::Removed => ("badge act", "removed"),
-    };
+    }
+}
+
+fn head((class, verb): Badge, kind: &str, name: &str) -> Markup {
     html! {
         p class="head" {
             strong { (sanitize(name)) } " " span class="soft" { (kind.replace('_', " ")) } " " span class=(class) { (verb) }
