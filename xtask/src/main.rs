@@ -8,6 +8,7 @@
 mod audit;
 mod bench;
 mod bench_table;
+mod book;
 mod changes;
 mod chaos;
 mod check;
@@ -60,6 +61,8 @@ Usage: cargo xtask <command>
                   run the previous release's command-line and SDK tests against a cairn binary
   cross [windows|arm|macos]...
                   build and package for other platforms, and test under Wine and qemu
+  book [URL]      build the manual as a book with search in target/book, and check its links; those
+                  to the repository's other files lead below URL, or else into this checkout
   fix             format and apply clippy's suggestions
   tools           fetch the missing tools that the tests need (etcd, Node, Go, Mono, Chromium,
                   a JDK, .NET, Helm, a Kubernetes API server)
@@ -109,6 +112,9 @@ fn main() -> ExitCode {
         }
         Some("release") if rest.len() == 3 && rest[1] == "--target" => {
             package::release(&rest[0], Some(&rest[2]))
+        }
+        Some("book") if rest.len() <= 1 && rest != ["--help"] => {
+            book::build(rest.first().map(String::as_str))
         }
         Some("tools") if rest.is_empty() => programs::print(),
         Some("fix") if rest.is_empty() => lint::fix(),

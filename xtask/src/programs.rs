@@ -4,7 +4,7 @@ use crate::fetch::on_path;
 use crate::npm::npm_packages;
 use crate::part::Part;
 use crate::tools::{self, Programs};
-use crate::{kube, managed, script_lints};
+use crate::{book, kube, managed, script_lints};
 
 /// Programs that are not fetched, each with the Debian package that has it.
 const SYSTEM_PROGRAMS: [(&str, &str); 8] = [
@@ -95,6 +95,7 @@ pub(crate) fn fetch(parts: &[Part]) -> Result<Programs, String> {
 /// Fetches the missing test dependencies and prints their environment variables.
 pub(crate) fn print() -> Result<(), String> {
     script_lints::fetch()?;
+    book::fetch()?;
     tools::grpc_go()?;
     for (variable, program) in fetch(&Part::ALL)? {
         println!("{variable}={}", program.display());

@@ -10,7 +10,7 @@ use crate::released::{BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST, PR
 use crate::step::{all_passed, cargo, output, root, run};
 use crate::timing::{self, Cost, TestRun};
 use crate::tools::{self, Programs};
-use crate::{kube, lint, nextest, script_lints, workspace};
+use crate::{book, kube, lint, nextest, script_lints, workspace};
 
 pub(crate) const USAGE: &str = "\
 Usage: cargo xtask verify [PART]...
@@ -19,7 +19,7 @@ Usage: cargo xtask verify [PART]...
   --ci  every part except default and rustdoc, for use after `cargo test --workspace`; needs root
 
 Parts (default: all):
-  lint        format, lock files, clippy, and the linters of the other languages
+  lint        format, lock files, clippy, the linters of the other languages, and the book
   default     the tests of `cargo test --workspace`
   sim         the simulation's sweeps, and the slow tests of gossip and the bridge, optimised
   fleet       every ignored test that no other part has: etcd, packages, real servers
@@ -126,6 +126,7 @@ fn lint_while_fetching(parts: &[Part], outcomes: &mut Vec<Outcome>) -> Result<Pr
         lint::lock_files()?;
         // These fetch tools too, and two downloads must not share a directory.
         script_lints::check()?;
+        book::build(None)?;
         std::thread::scope(|threads| {
             let fetching = threads.spawn(|| fetch(parts));
             lint::clippy()?;

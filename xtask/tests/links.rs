@@ -5,6 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const INDEX: &str = "docs/README.md";
+/// The book's table of contents.
+const SUMMARY: &str = "docs/SUMMARY.md";
 
 /// Folders that hold no source files.
 const UNTRACKED: [&str; 4] = [".git", ".venv", "node_modules", "target"];
@@ -112,14 +114,17 @@ fn every_relative_link_resolves() {
 }
 
 #[test]
-fn the_index_lists_every_page() {
-    let listed = links(&fs::read_to_string(root().join(INDEX)).unwrap());
-    let is_listed = |name: &Path| listed.iter().any(|link| Path::new(link) == name);
-    let mut missing = pages();
-    missing.retain(|page| {
-        page != Path::new(INDEX) && page.strip_prefix("docs").is_ok_and(|name| !is_listed(name))
-    });
-    assert!(missing.is_empty(), "{INDEX} does not link to {missing:?}");
+fn the_index_and_the_book_list_every_page() {
+    for list in [INDEX, SUMMARY] {
+        let listed = links(&fs::read_to_string(root().join(list)).unwrap());
+        let is_listed = |name: &Path| listed.iter().any(|link| Path::new(link) == name);
+        let mut missing = pages();
+        missing.retain(|page| {
+            ![INDEX, SUMMARY].map(Path::new).contains(&page.as_path())
+                && page.strip_prefix("docs").is_ok_and(|name| !is_listed(name))
+        });
+        assert!(missing.is_empty(), "{list} does not link to {missing:?}");
+    }
 }
 
 #[test]

@@ -94,7 +94,10 @@ pub(crate) fn amounts(all: &[Amount]) -> Markup {
     } } } }
 }
 
-fn rule_change(Reviewed { change, edits, effects, values, amounts }: &Reviewed, badge: Badge) -> Markup {
+fn rule_change(
+    Reviewed { change, edits, effects, values, amounts }: &Reviewed,
+    badge: Badge,
+) -> Markup {
     let render = |all: &[Line]| lines(all, change.action);
     html! {
         li {
