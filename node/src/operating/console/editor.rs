@@ -12,7 +12,6 @@ mod sharing;
 mod views;
 mod write;
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -30,6 +29,7 @@ use cairn_console::editor::{Rewrite, Rules, SCRIPT, Saves, choose_param, pages};
 use cairn_console::parts::sentence;
 use cairn_merkle::Digest;
 use cairn_ruleset::lang::Source;
+use cairn_ruleset::plan::settings::Difference;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::query::{Path, Query};
@@ -66,8 +66,8 @@ struct Editor {
     /// The outcome of the last save or discard.
     saved: Markup,
     saves: Saves,
-    /// The events that were cancelled here since the last version was published.
-    cancelled: BTreeSet<String>,
+    /// The timers and overrides that cancelling events has removed since the last version was published.
+    cancelled: Vec<Difference>,
     /// Set once Git has kept the rules from being shared, which must not block a hotfix.
     has_git_failed: bool,
     /// Under `cairn dev`, the sources before the last save. The live version already has the change.
@@ -92,7 +92,7 @@ pub(super) fn routes(
         passed: None,
         saved: html! {},
         saves: Saves::default(),
-        cancelled: BTreeSet::new(),
+        cancelled: Vec::new(),
         has_git_failed: false,
         previous: None,
     };

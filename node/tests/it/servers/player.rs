@@ -237,7 +237,10 @@ fn the_past_has_the_version_and_the_kills_that_a_game_had() {
         assert_eq!(page.contains("“dupes”"), is_off, "{page}");
     }
     let early = "/edit/player?trigger=kill&at=2020-01-01T00:00:00Z";
-    contains(&browser.request(early).returns(400).text(), &["cannot be known"]);
+    contains(
+        &browser.request(early).returns(400).text(),
+        &["cannot be known", "name=\"trigger.level\""],
+    );
     contains(&browser.get(&format!("{early}&rules=live")), &[line.last().unwrap()]);
     let pity = "rules=saved&trigger.level=100&pity.chest.crown=9";
     cli.run("unkill drop --reason fixed");

@@ -146,11 +146,15 @@ fn after<'a>(page: &'a str, before: &str) -> &'a str {
     page.split_once(before).expect(page).1.split('"').next().unwrap()
 }
 
-/// Prepares **Publish**, whose form is the review's last.
-fn publish(browser: &Browser, fields: &str) -> Request {
-    let page = browser.get(PLAN);
+/// Prepares the last form of a page, because Git's forms precede it.
+fn submit(browser: &Browser, path: &str, fields: &str) -> Request {
+    let page = browser.get(path);
     let token = after(&page[page.rfind("<form").unwrap()..], "name=\"token\" value=\"");
-    browser.post(PLAN, &format!("token={token}&{fields}"))
+    browser.post(path, &format!("token={token}&{fields}"))
+}
+
+fn publish(browser: &Browser, fields: &str) -> Request {
+    submit(browser, PLAN, fields)
 }
 
 /// Prepares **Get changes**, once the console has fetched.
@@ -170,7 +174,9 @@ fn rows_are_merged_by_key_and_only_chosen_inputs_are_committed() {
     write(bob.join("rules/try.local.rules.hcl"), "audience \"me\" { players = [1] }\n");
     write(bob.join("rules/notes.txt"), "private");
     contains(&get_changes(&browser, "").returns(409).text(), &["uncommitted changes", TABLE]);
-    let review = browser.get(PLAN);
+    submit(&browser, "/edit/audience/me", "players=2").returns(303);
+    let review = browser.get("/edit/plan?saved");
+    assert!(!review.contains("failed") && !review.contains("and committed"), "{review}");
     contains(&review, &["name=\"file-rules/prices.csv\"", "1 commit behind"]);
     assert!(!review.contains("file-rules/try") && !review.contains("notes.txt"), "{review}");
     let chosen = "file-rules/prices.csv=yes&file-rules/notes.txt=yes&message=--amend+$(touch+x)";
@@ -350,4 +356,29 @@ fn a_console_that_is_killed_at_any_step_loses_no_edit() {
         },
     );
     assert!(kills >= 5, "{kills}");
+}
+
+#[test]
+fn cancelling_an_event_confirms_only_what_it_removed() {
+    let _slot = slot::take();
+    let studio = Studio::new();
+    let during = "\n  override {\n    during = fair\n    value  = 2\n  }";
+    let timer =
+        "timer \"fair\" {\n  cron = \"0 0 29 FEB *\"\n  zone = \"UTC\"\n  duration = \"1m\"\n}\n";
+    let own = RULES.replace("# tuned", &format!("# tuned{during}")) + timer;
+    let release = |version: &str, rules: &str| {
+        write(studio.path("alice").join(FILE), rules);
+        studio.cli("alice").ok(&format!("publish rules --version {version}"));
+        studio.cli("bob").ok(&format!("rollout {version} --reason fair"));
+    };
+    release("1.0.1", &own);
+    write(studio.path("bob").join(FILE), &own);
+    let console = studio.cli("bob").spawn("console --port 0 --rules rules");
+    let browser = Browser::open(&console);
+    browser.fill("/edit/cancel/fair", "").returns(303);
+    assert!(!browser.get(PLAN).contains("id=\"reverts\""));
+    release("1.0.2", &own.replace("default = 1", &format!("default = 1{during}")));
+    let review = browser.get(PLAN);
+    contains(&review, &["reverts 1.0.2"]);
+    assert!(!review.contains("reverts 1.0.1"), "{review}");
 }

@@ -1,10 +1,15 @@
 //! Merges rule files: attributes by name, blocks by kind and label, and overrides by their conditions.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
+use cairn_console::editor::period;
 use cairn_ruleset::lang::{self, raw, raw::RawBlock};
 
 use super::{BASE, OURS, Resolver, THEIRS, Unmergeable, Value, align, changed_side, numbered};
+
+/// The attributes that hold the dates of a one-off event.
+const DATES: [&str; 4] = ["cron", "zone", "until", "except"];
 
 /// An attribute or a block, with the text around it. A body's statements and its rest are its whole text.
 struct Statement<'a> {
@@ -94,8 +99,33 @@ impl Statement<'_> {
     fn value(&self) -> Value {
         let span = if self.block.is_some() { &self.span } else { &self.inside };
         let text = &self.file[span.clone()];
-        let text = if self.block.is_some() { spaced(text) } else { text.replace('\r', "") };
+        let text = match (self.block, self.dates()) {
+            (Some(block), Some(dates)) => {
+                let others = block.attributes.iter().filter(|(name, _)| !DATES.contains(name));
+                others.fold(dates, |all, (name, at)| {
+                    format!("{all}, {name} {}", &self.file[at.clone()])
+                })
+            }
+            (Some(_), None) => spaced(text),
+            (None, _) => text.replace('\r', ""),
+        };
         Value { text, line: self.file[..span.start].matches('\n').count() + 1 }
+    }
+
+    /// Returns the dates of a one-off event.
+    fn dates(&self) -> Option<String> {
+        let block = self.block.filter(|block| block.kind == "timer")?;
+        let text =
+            |name: &str| block.value(name).map(|at| raw::text(&self.file[at])).unwrap_or_default();
+        period(text).map(|[from, until]| format!("from {from} until {until} ({})", text("zone")))
+    }
+
+    /// Returns the items of a list of players without comments.
+    fn players(&self) -> Option<Vec<&str>> {
+        let text = &self.file[self.inside.clone()];
+        let is_plain =
+            self.name == "players" && text.starts_with('[') && raw::comments(text).is_empty();
+        is_plain.then(|| raw::literals(text).into_iter().map(|at| &text[at]).collect())
     }
 
     /// Returns what tells an override from the others of its parameter.
@@ -164,12 +194,22 @@ fn merge_body(
     Ok(merged + around(whole, bodies.map(|body| body.rest))?)
 }
 
+/// Returns whether a block must be chosen as a whole. An override with other conditions may be a new one, to which
+/// the other side's value must not move. A start and an end from different sides are an event that nobody chose.
+fn is_one_value(sides: [Option<&Statement<'_>>; 3]) -> bool {
+    let conditions = sides.map(|side| side?.conditions());
+    let is_edited_twice =
+        changed_side(sides.map(|side| side.map(|one| one.value().text))).is_none();
+    is_edited_twice && conditions.iter().any(|one| *one != conditions[BASE])
+        || changed_side(sides.map(|side| side?.dates())).is_none()
+}
+
 fn merge_statement(
     place: &str,
     sides: [Option<&Statement<'_>>; 3],
     resolver: &mut Resolver,
 ) -> Result<String, Unmergeable> {
-    let [Some(base), Some(ours), Some(theirs)] = sides else {
+    let (&[Some(base), Some(ours), Some(theirs)], false) = (&sides, is_one_value(sides)) else {
         let side = resolver.side(place, sides.map(|side| side.map(Statement::value)));
         return Ok(sides[side].map(Statement::text).unwrap_or_default());
     };
@@ -183,6 +223,14 @@ fn merge_statement(
             [body(base.file, a), body(ours.file, b), body(theirs.file, c)],
             resolver,
         )?,
+        _ if let [Some(base), Some(ours), Some(mut merged)] = all.map(Statement::players) => {
+            let [before, kept, known] =
+                [&base, &ours, &merged].map(|all| BTreeSet::from_iter(all.iter().copied()));
+            merged.retain(|one| kept.contains(one) || !before.contains(one));
+            merged
+                .extend(ours.iter().filter(|one| !before.contains(*one) && !known.contains(*one)));
+            format!("[{}]", merged.join(", "))
+        }
         _ => {
             let kept = all[resolver.side(place, all.map(|one| Some(one.value())))];
             kept.file[kept.inside.clone()].to_owned()
@@ -246,7 +294,6 @@ param "gold" {
             ("\n}\n\nparam", "\n  entry \"ring\" { weight = 1 }\n}\n\nparam"),
             ("default = 1", "default = 5"),
             ("value = 2", "value = 3"),
-            ("2027-02-01", "2027-03-01"),
             ("# Loot.", "# Chests."),
             ("  }\n}\n", "  }\n}\n\ntimer \"t\" { every = \"1h\" }\n"),
         ];
@@ -290,6 +337,11 @@ param "gold" {
                 ("value = 2", "value = 4"),
                 "param gold override until 2027-02-01T00:00:00Z value",
             ),
+            (
+                ("value = 2", "value = 500"),
+                ("until = \"2027-02-01T00:00:00Z\"", "zone = \"eu\""),
+                "param gold override until 2027-02-01T00:00:00Z",
+            ),
             (removal, ("= 80", "= 60"), "loot_table chest entry coin"),
         ] {
             for (keeps_ours, kept) in [(true, ours), (false, theirs)] {
@@ -299,6 +351,23 @@ param "gold" {
                 assert_eq!(places, [place]);
             }
         }
+    }
+
+    #[test]
+    fn players_are_merged_and_an_event_is_chosen_by_its_dates() {
+        let file = |players: &str, day: u32| {
+            format!(
+                "audience \"a\" {{ players = [{players}] }}\ntimer \"t\" {{\n  cron = \"0 18 {day} FEB *\"\n  zone = \"UTC\"\n  \
+                 until = \"2028-02-{day} 20:00\"\n  except = [\"2027-01-01..2027-12-31\"]\n}}\n"
+            )
+        };
+        let texts = [file("1, 2", 10), file("2, 3, 5", 12), file("1, 2, 4, 5", 15)];
+        let mut resolver = Resolver::default();
+        let merged = rules(texts.each_ref().map(String::as_str), &mut resolver);
+        assert_eq!(merged, Ok(file("2, 4, 5, 3", 12)));
+        let [conflict] = &resolver.conflicts[..] else { panic!("{resolver:?}") };
+        let theirs = conflict.values[THEIRS].as_ref().unwrap();
+        assert_eq!(theirs.text, "from 2028-02-15 18:00 until 2028-02-15 20:00 (UTC)");
     }
 
     #[test]

@@ -11,7 +11,7 @@ use cairn_client::compare::Downloads;
 use cairn_console::editor::one_off;
 use cairn_gossip::BundleRef;
 use cairn_ruleset::plan::reverts::{self, Undoes, Undone};
-use cairn_ruleset::plan::settings::{Settings, differences};
+use cairn_ruleset::plan::settings::{Difference, Setting, Settings, differences};
 use cairn_types::channels::{Channel, History, Quarantined};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -63,13 +63,16 @@ impl Revert {
         self.new.is_none() && self.part.is_empty() && self.field.is_none()
     }
 
-    /// Whether it removes a timer, or an override during that.
-    pub fn cancels(&self, timer: &str) -> bool {
-        let words = Vec::from_iter(self.part.split([' ', ',']));
-        let is_during =
-            self.kind == "param" && words.windows(2).any(|pair| pair == ["during", timer]);
-        self.new.is_none() && (is_during || self.kind == "timer" && self.name == timer)
+    /// Whether it removes the very value that `change` has removed.
+    pub fn is_removal_in(&self, Difference { key, old, new, .. }: &Difference) -> bool {
+        (self.kind, &self.name, &self.part) == (key.kind, &key.name, &key.part)
+            && (self.new.is_none() && new.is_none())
+            && self.old == old.as_ref().map(shortened)
     }
+}
+
+fn shortened(setting: &Setting) -> String {
+    setting.to_string().chars().take(VALUE_CHARS_MAX).collect()
 }
 
 impl fmt::Display for Revert {
@@ -283,9 +286,7 @@ async fn search(
         };
         let step = release(digest).map(|at| &history.generations[at]);
         let publisher = step.and_then(|step| step.authorship.publisher.as_ref());
-        let [old, new] = [&change.old, &change.new].map(|setting| {
-            setting.as_ref().map(|one| one.to_string().chars().take(VALUE_CHARS_MAX).collect())
-        });
+        let [old, new] = [&change.old, &change.new].map(|setting| setting.as_ref().map(shortened));
         Revert {
             dates: [&change.old, &change.new].map(|setting| one_off(setting.as_ref()?)),
             kind: change.key.kind,

@@ -27,7 +27,7 @@ pub use form::{Form, Rules};
 pub use index::index;
 pub use live::{Context, Killed};
 pub use moment::Moment;
-pub use new_timer::one_off;
+pub use new_timer::{one_off, period};
 pub use removal::Removal;
 pub use saves::{Rewrite, Save, Saves};
 pub use value::instant_ms;

@@ -151,7 +151,7 @@ pub fn one_off(timer: &Setting) -> Option<String> {
 }
 
 /// Returns the start and the end of a timer that [`once`] has written, given its attributes.
-pub(super) fn period(attribute: impl Fn(&str) -> String) -> Option<[String; 2]> {
+pub fn period(attribute: impl Fn(&str) -> String) -> Option<[String; 2]> {
     let [cron, until, except, duration] = ["cron", "until", "except", "duration"].map(attribute);
     let [minute, hour, day, month, "*"] = cron.split(' ').collect::<Vec<_>>()[..] else {
         return None;

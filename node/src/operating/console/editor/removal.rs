@@ -8,6 +8,7 @@ use cairn_console::editor::{Removal, Rewrite, Rules};
 use cairn_ruleset::calendar::active_until;
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::lang::{Options, Source};
+use cairn_ruleset::plan::settings::differences;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
@@ -44,7 +45,13 @@ impl Editor {
             Err(Failure::new(Exit::Conflict, message).hint("check it, and confirm again"))
         };
         if result.is_ok() && kind == "timer" {
-            self.cancelled.insert(name.to_owned());
+            let (before, after) =
+                (self.compile(&sources)?, self.compile(&Rewrite::apply(&files, &sources))?);
+            self.cancelled.extend(differences(
+                &before.contents,
+                &after.contents,
+                plan::instant(None)?,
+            ));
         }
         Ok(match &result {
             Ok(()) => Redirect::to("/edit/plan?saved").into_response(),

@@ -128,7 +128,7 @@ impl Editor {
         let sources = (New::Local(new), Some(Checkout::Path(&self.workspace.rules)));
         let mut found = reverts::find(&downloads, &current, sources, REVERTS_TIMEOUT).await;
         // The designer has confirmed these already.
-        found.reverts.retain(|one| !self.cancelled.iter().any(|event| one.cancels(event)));
+        found.reverts.retain(|one| !self.cancelled.iter().any(|change| one.is_removal_in(change)));
         let known: Versions =
             self.client.read(&format!("/v1/versions?channel={}", escape(name))).await?;
         Ok(Baseline {

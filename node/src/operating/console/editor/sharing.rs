@@ -336,6 +336,9 @@ fn choice(
     html! { fieldset class="conflict" {
         legend { (place) }
         p { small { (file) @if let Some(before) = &values[0] { ", before: " code { (before.text) } } } }
+        @if values.contains(&None) && ["timer ", "experiment "].iter().any(|kind| place.starts_with(kind)) {
+            p class="notice look" { "Its overrides were removed with it. If you keep it, add those again that are missing afterwards." }
+        }
         @for ((side, value), author) in ["ours", "theirs"].into_iter().zip(&values[1..]).zip(authors) { p {
             input type="radio" id=(format!("{side}-{id}")) name=(name) value=(side) required checked[field(sent, &name) == side];
             label class="inline" for=(format!("{side}-{id}")) {

@@ -10,6 +10,7 @@ use cairn_console::editor::{Killed, Rules, data, pages};
 use cairn_console::parts::sentence;
 use cairn_ruleset::image::Image;
 use cairn_ruleset::lang::raw::scan_blocks;
+use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::KillStatus;
 use cairn_types::query::Query;
@@ -71,7 +72,14 @@ impl Editor {
         more: impl Fn(&Subject) -> Markup,
         answer: impl Fn(&Subject, &Killed) -> Result<Markup, Failure>,
     ) -> Response {
-        let more = subject.as_ref().map(more).unwrap_or_default();
+        let more = match &subject {
+            Ok(subject) => more(subject),
+            // The version of a past time is unknown: today's keeps the fields that were entered.
+            Err(failure) if failure.exit == Exit::Usage => {
+                self.subject(query).as_ref().map(more).unwrap_or_default()
+            }
+            Err(_) => Markup::default(),
+        };
         let result = subject.and_then(|subject| {
             // Kill switches outlast releases, so they concern the saved rules too. Those also open in an outage.
             let (kills, unknown) = match subject.kills.clone().map_or_else(|| self.killed(&subject.rules.version.contents, subject.channel.is_some()), Ok) {

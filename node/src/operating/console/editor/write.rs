@@ -42,10 +42,10 @@ impl Editor {
         let folder = cairn_sources::base(&self.workspace.rules)
             .map_err(|error| Failure::internal(format!("cannot find {names}: {error}")))?;
         // A commit of such a file would include edits that nobody has asked to include.
-        let tracked = self.workspace.git.as_ref().map(|git| {
+        let tracked = self.workspace.git.as_ref().and_then(|git| {
             let names =
                 Vec::from_iter(files.iter().filter_map(|file| git.name_of_input(&file.name)));
-            (git.clone(), git.changed(&names), names)
+            (!names.is_empty()).then(|| (git.clone(), git.changed(&names), names))
         });
         replace_all(&folder, files)?;
         self.previous = self.workspace.is_watched.then(|| sources.to_vec());
@@ -53,17 +53,20 @@ impl Editor {
             let names: Vec<&str> = files.iter().map(|file| file.name.as_str()).collect();
             Handle::current().block_on(commit::run(command, &folder, &names, message))
         };
-        let committed = tracked.map(|(git, edited, names)| {
+        let committed = tracked.and_then(|(git, edited, names)| {
             let result = edited.and_then(|edited| match &edited[..] {
-                [] => git.commit(&names, message),
+                // This leaves out ignored files.
+                [] => git.changed(&names).and_then(|names| match &names[..] {
+                    [] => Ok(None),
+                    names => git.commit(names, message).map(Some),
+                }),
                 edited => Err(Failure::new(
                     Exit::Conflict,
                     format!("{} has other changes that are not committed", name_list(edited)),
                 )),
             });
-            result.map_err(|failure| {
-                failure.hint("the edit is saved, and the review offers to commit it")
-            })
+            let hint = "the edit is saved, and the review offers to commit it";
+            result.map_err(|failure| failure.hint(hint)).transpose()
         });
         Ok(match committed.or_else(|| self.workspace.commit.as_deref().map(commit)) {
             Some(Err(failure)) => pages::alert(&format!("{verb} {names}, but"), &failure),

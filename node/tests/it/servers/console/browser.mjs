@@ -129,6 +129,9 @@ function unreadable() {
   };
   const found = [];
   if (document.documentElement.scrollWidth > innerWidth) found.push("wider than the window");
+  for (const box of document.querySelectorAll(".editor :is(table, .scroll)")) {
+    if (innerWidth < 500 && box.scrollWidth > box.clientWidth + 1) found.push(`clipped: ${box.textContent?.slice(0, 40)}`);
+  }
   const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {
     const at = texts.currentNode.parentElement;
