@@ -79,7 +79,7 @@ impl Browser {
         Request::new(&self.origin, &format!("POST {path}"))
             .header("content-type", "application/x-www-form-urlencoded")
             .header("cookie", &self.cookie)
-            .body(fields.to_owned())
+            .body(fields)
     }
 
     pub(super) fn fill(&self, path: &str, fields: &str) -> Request {
