@@ -20,14 +20,15 @@ use crate::violation::{Finding, Limit};
 pub(super) const REJOIN: Duration = Duration::from_secs(8);
 
 const SUCCESS: &str = "rollouts-reference.md#a-command-succeeds-but-a-game-lacks-the-change";
+const CANARIES: &str = "guarantees.md#a-harmful-version-stops-at-its-canaries";
 const PASSES: &str = "rollouts-reference.md#a-harmful-version-can-pass";
 const FAILS: &str = "rollouts-reference.md#a-step-can-wait-or-a-good-version-can-fail";
 const SILENT: &str = "rollouts-reference.md#silent-canaries";
 const PENDING: &str = "rollouts-reference.md#pending-nodes-and-pinned-games";
 const CRASHED: &str = "rollouts-reference.md#crashed-and-hung-games";
-const DURABLE: &str = "backup.md#limits";
+const DURABLE: &str = "guarantees.md#decisions-are-durable";
+const VISIBLE: &str = "guarantees.md#problems-are-visible";
 const GAMES: &str = "monitoring-reference.md#unreported-game-failures";
-const HOSTS: &str = "monitoring-reference.md#unreported-host-failures";
 
 /// A violation, with the facts by which a limit is recognized.
 #[derive(Clone, Copy)]
@@ -50,7 +51,7 @@ type Applies = fn(&Record, Case<'_>) -> bool;
 /// The first entry that applies counts.
 pub(super) static LIMITS: [(Limit, Applies); 14] = [
     (
-        Limit::new("late-harm", PASSES, "No canary sees harm that begins after the bake time"),
+        Limit::new("late-harm", CANARIES, "No canary sees harm that begins after the bake time"),
         |_, case| matches!(case, Case::HarmPassed(rollout) if rollout.is_harm_late()),
     ),
     (
@@ -60,7 +61,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
     (
         Limit::new(
             "small-sample",
-            PASSES,
+            CANARIES,
             "A version that crashes or hangs only some runs can pass by chance",
         ),
         is_small_sample,
@@ -78,7 +79,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
         |_, case| matches!(case, Case::FalseRollback(rollout) if rollout.truth() == Truth::LostCanary),
     ),
     (
-        Limit::new("past-grace", FAILS, "a deploy that outlasts `health_grace`"),
+        Limit::new("past-grace", CANARIES, "a deploy that outlasts `health_grace`"),
         |_, case| matches!(case, Case::FalseRollback(rollout) if rollout.truth() == Truth::PastGrace),
     ),
     (
@@ -102,7 +103,7 @@ pub(super) static LIMITS: [(Limit, Applies); 14] = [
         |record, case| matches!(case, Case::Undone(command) | Case::Behind(Some(command), ..) if has_lost_every_copy(record, command)),
     ),
     (
-        Limit::new("silent-pod", HOSTS, "A sidecar that is cut off looks like a deleted pod"),
+        Limit::new("silent-pod", VISIBLE, "A sidecar that is cut off looks like a deleted pod"),
         is_silent_pod,
     ),
     (

@@ -135,7 +135,7 @@ fn every_limit_is_in_its_section_of_the_manual() {
     for (limit, _) in &LIMITS {
         let (page, anchor) = limit.section.split_once('#').unwrap();
         let text = match page {
-            "backup.md" => include_str!("../../../../docs/backup.md"),
+            "guarantees.md" => include_str!("../../../../docs/guarantees.md"),
             "monitoring-reference.md" => include_str!("../../../../docs/monitoring-reference.md"),
             "rollouts-reference.md" => include_str!("../../../../docs/rollouts-reference.md"),
             _ => panic!("add the page of {limit:?} to this test"),
