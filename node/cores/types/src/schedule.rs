@@ -1,4 +1,4 @@
-//! What a version changes by itself: its timers, and its values by time.
+//! A version's scheduled changes: its timers, and its values by time.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What an operator sees when a schedule, and no release, makes games crash.
+//! Tests the diagnostics for crashes that a schedule causes, without a release.
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::{http, slot};

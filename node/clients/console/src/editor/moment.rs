@@ -1,4 +1,4 @@
-//! What was in effect on a channel at a past moment, by its history.
+//! Derives a channel's versions and kill switches at a past moment from its history.
 
 use std::collections::BTreeMap;
 

@@ -24,7 +24,7 @@ use super::{Editor, Page, Shared, field, handle, status};
 const FILE: &str = "file-";
 const KEEP: &str = "keep-";
 
-/// What a checkout has that its upstream lacks, and the reverse.
+/// A checkout's unpushed and incoming commits, and its uncommitted files.
 pub(super) struct State {
     position: Position,
     uncommitted: Vec<String>,
