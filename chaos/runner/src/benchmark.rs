@@ -33,6 +33,10 @@ const LOWEST_IDS: [(u8, &str); 3] = [(0, "controller"), (4, "middle region"), (8
 const FAR_HOSTS: [u8; 4] = [8, 9, 10, 11];
 const REMOTE_REGIONS_COUNT: f64 = 2.0;
 const ROUNDS: u32 = 7;
+/// The option of a site that loses 3 % of its packets.
+const LOSS: &str = ", loss = 3";
+/// Enough that several rounds lose a packet.
+const LOSSY_ROUNDS: u32 = 21;
 /// The time in which nodes choose their neighbors and measure round trips.
 const SETTLING: Duration = Duration::from_secs(20);
 const LARGE_BYTES: u64 = 8 << 20;
@@ -112,6 +116,7 @@ async fn measure(binary: &Path) -> Result<Vec<Figure>> {
     for (host, place) in LOWEST_IDS {
         figures.extend(latencies(binary, host, place).await?);
     }
+    figures.extend(lossy_rollbacks(binary).await?);
     figures.push(lossy_download(binary).await?);
     figures.push(forgotten_connections(binary).await?);
     figures.push(longer_route(binary).await?);
@@ -161,8 +166,24 @@ async fn copies(regions: &Regions) -> Result<Figure> {
     Ok(Figure { name, value, text: format!("{value:.2}"), budget: "1.5" })
 }
 
+/// Reports the slowest round too, because the median round may lose no packet.
+async fn lossy_rollbacks(binary: &Path) -> Result<[Figure; 2]> {
+    let regions = Regions::start(binary, &three_regions(RTT, LOSS), None).await?;
+    let mut times = Vec::new();
+    for round in 1..=LOSSY_ROUNDS {
+        let version = regions.publish(round, 0).await?;
+        regions.time(&format!("rollout {version}")).await?;
+        times.push(regions.time(&format!("rollback --from {version}")).await?);
+    }
+    let slowest = times.iter().copied().max().unwrap_or_default();
+    Ok([
+        Figure::of_median("rollback at 3 % loss".to_owned(), times, RTT, ""),
+        Figure::of_time("slowest rollback at 3 % loss", slowest, ""),
+    ])
+}
+
 async fn lossy_download(binary: &Path) -> Result<Figure> {
-    let regions = Regions::start(binary, &three_regions(RTT / 2, ", loss = 3"), None).await?;
+    let regions = Regions::start(binary, &three_regions(RTT / 2, LOSS), None).await?;
     let version = regions.publish(1, LOSSY_BYTES).await?;
     regions.operator.run(&format!("rollout {version} --reason benchmark --timeout 3s")).await?;
     let mut slowest = Duration::ZERO;
