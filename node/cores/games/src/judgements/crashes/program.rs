@@ -6,7 +6,7 @@ use cairn_gossip::Time;
 use cairn_types::duration::show;
 
 use super::streak::Streak;
-use crate::facts::runs::{Counts, Kind, Record, Symptom};
+use crate::facts::runs::{Counts, Kind, MATCHES_MIN, Record, Symptom};
 use crate::statistics::crash_share::{self, BASELINE_MIN, Baseline, Comparison};
 use crate::timing::{PLAYED_MS_MIN, QUIET_MAX};
 
@@ -152,6 +152,13 @@ impl Program {
     /// Returns whether more runs have ended in one way in this attempt than one update of the servers explains.
     pub(super) fn is_short_lived(&self) -> bool {
         self.attempt.clean.max(self.attempt.crashed) > self.servers
+    }
+
+    /// Returns whether runs on the version make orderly exits, ten for each crash that one deploy does not explain.
+    /// That ratio is a guess.
+    pub(super) fn rarely_crashes(&self) -> bool {
+        let Counts { crashed, exits, .. } = self.record.counts;
+        exits.orderly >= crashed.saturating_sub(self.servers).saturating_mul(10).max(MATCHES_MIN)
     }
 
     /// Returns the symptom that fails the step.

@@ -32,7 +32,8 @@ pub struct Verdict {
     pub compared: BTreeSet<String>,
     /// Those of them that crash no more than is normal.
     pub normal: BTreeSet<String>,
-    /// Those of them that have had a clean ending within their last three.
+    /// The programs that have had a clean ending within their last three. Without a baseline to compare with, their
+    /// own runs must show that crashes are rare.
     pub finishing: BTreeSet<String>,
     /// The programs whose matches keep crashing on the baseline too.
     pub outages: BTreeSet<String>,
@@ -216,6 +217,8 @@ fn classify(program: &Program, name: &str, verdict: &mut Verdict) {
         program.baseline.played > program.baseline.clean / 2 && !program.baseline.is_long_lived();
     let is_compared = plays && crash_share::applies(program.baseline);
     let streak = program.streak.as_ref();
+    let is_finishing =
+        (is_compared || program.rarely_crashes()) && streak.is_none_or(|streak| streak.crashed < 3);
     for (programs, belongs) in [
         (&mut verdict.compared, is_compared),
         (&mut verdict.short_lived, program.is_short_lived()),
@@ -224,7 +227,7 @@ fn classify(program: &Program, name: &str, verdict: &mut Verdict) {
             is_compared
                 && program.record.counts.share() <= crash_share::normal_share(program.baseline),
         ),
-        (&mut verdict.finishing, is_compared && streak.is_none_or(|streak| streak.crashed < 3)),
+        (&mut verdict.finishing, is_finishing),
         (
             &mut verdict.outages,
             plays && streak.is_some_and(|streak| streak.is_outage(program.baseline)),

@@ -68,6 +68,8 @@ struct Boot {
     empty_since: Option<Time>,
     /// Whether its [`Departure`] is recorded. Its last report stays visible for a while.
     has_left: bool,
+    /// Its endings on the version up to the last outage of the program that has its streak.
+    exits_in_outage: u64,
 }
 
 impl Boot {
@@ -131,6 +133,10 @@ impl GameFacts {
         for witness in witnesses {
             let known = earlier.remove(&witness.id).unwrap_or_default();
             let boot = self.boots.entry(witness.id).or_insert(known);
+            let streak = witness.servers.streak.as_ref();
+            if streak.is_some_and(|(server, _)| self.runs.outages.contains(server)) {
+                boot.exits_in_outage = witness.measured.canary.exits;
+            }
             let Some(departure) = boot.update(witness, now) else { continue };
             if departure.is_unbaked(&self.runs, bake) {
                 departed = Some(witness.name.to_owned());
@@ -218,10 +224,13 @@ impl GameFacts {
         Some(format!("its health probe failed: {error} (gate.probe)"))
     }
 
-    /// A server whose replacements keep ending early fails its canary, unless that program has an outage.
+    /// A server whose replacements keep ending early fails its canary, unless that program has an outage. The streak
+    /// outlasts the outage until a replacement has proved itself, so only a later ending makes it count again.
     fn crash_loop(&self, canary: &Witness<'_>, live: Headcount) -> Option<String> {
         let (server, streak) = canary.servers.streak.as_ref()?;
+        let excused = self.boots.get(&canary.id).map_or(0, |boot| boot.exits_in_outage);
         if self.runs.outages.contains(server)
+            || excused > 0 && canary.measured.canary.exits <= excused
             || !self.rates.is_loop(*streak, canary.measured.canary, 1, live)
         {
             return None;
@@ -339,6 +348,31 @@ mod tests {
         for size in [1, 2, 5] {
             assert_eq!([12_500, 2_000].map(|ms| is_pod_loop(size, ms)), [false, true], "{size}");
         }
+    }
+
+    #[test]
+    fn a_streak_from_an_outage_fails_its_canary_only_if_it_goes_on() {
+        let mut games = GameFacts::default();
+        let mut fails = |exits: u64, has_outage: bool| {
+            let canary = Tally { exits, game_ms: exits * 2_000, ..Tally::default() };
+            let measured = Measurements { canary, ..Measurements::default() };
+            let streak = Some(("game".to_owned(), canary));
+            let witnesses = [Witness {
+                id: (NodeId([1; 16]), 1),
+                name: "host",
+                measured: &measured,
+                servers: Cow::Owned(Servers { count: 1, streak, ..Servers::default() }),
+                lengths: None,
+                is_canary: true,
+                is_live: true,
+                is_leaving: false,
+            }];
+            games.runs.outages = has_outage.then(|| "game".to_owned()).into_iter().collect();
+            let history = Tally { game_ms: 600_000, ..Tally::default() };
+            games.record(&witnesses, history, canary, |_| true, SHORT_MAX, Time::ZERO);
+            !games.assess(&witnesses, Time::ZERO).failures.is_empty()
+        };
+        assert_eq!([fails(7, true), fails(7, false), fails(8, false)], [false, false, true]);
     }
 
     #[test]
