@@ -34,6 +34,10 @@ impl GameRollout {
         for index in 0..self.games[slot].len() {
             let game = &mut self.games[slot][index];
             if let Some(state) = game.run_frame(behavior, self.period, &mut self.rng, now) {
+                let length = now.since(game.started.unwrap_or(now));
+                if self.served_duration(slot).is_none() {
+                    self.baseline_matches.push((slot, now, length));
+                }
                 self.report_ending(slot, index, state);
             }
         }

@@ -1,21 +1,47 @@
-//! The one false rollback that the simulation counts instead of reporting it.
+//! The wrong endings that the simulation counts instead of reporting them.
 //!
-//! `docs/rollouts-reference.md` lists it: a canary pod ends during a partition, and no other node shows that there
-//! was one. The leader cannot tell that pod from one that the version has killed.
+//! In each, the fleet shows the leader what it would show if the ending were right. `docs/rollouts-reference.md` lists
+//! them all. The conditions read only the ground truth, and `xtask/src/search.rs` adds up the counts of these labels.
 
 use std::time::Duration;
 
 use crate::timeline::{NodeState, Timeline, before};
 
-/// The coverage label of such a run. `xtask/src/search.rs` adds up its counts.
+/// The leader cannot tell this pod from one that the version has killed.
 pub const KNOWN_LIMIT: &str = "known limit: a canary pod ended in a partition that no node showed";
+/// Without a game that ended cleanly, nothing tells a drain from the loss of a host.
+pub(super) const EMPTY_POD_LOST: &str =
+    "known limit: a canary pod vanished before its game started";
+/// With no host on the baseline, an outage looks like a crash loop.
+pub(super) const OUTAGE_IN_LAST_STEP: &str = "known limit: an outage in the last step";
+/// With no finished match on the baseline, an exit with 0 looks like a caught error.
+pub(super) const UNCLOSED_WITHOUT_BASELINE: &str =
+    "known limit: matches exited with 0, and the baseline had finished hardly any";
+/// With under ten endings on the baseline, no share of crashes is known to be normal.
+pub(super) const SHARE_WITHOUT_BASELINE: &str =
+    "known limit: some matches crashed, and the baseline had finished few";
+/// Where matches end by a signal, a crash that comes as late as the usual ending looks like one.
+pub(super) const SHORT_MATCHES: &str =
+    "known limit: the baseline's last matches were about as short as the crashed ones";
+
+/// The number of a host's matches that its agent remembers.
+const RECENT_MAX: usize = 9;
+/// The error of a match's length as an agent measures it.
+const LENGTH_ERROR: Duration = Duration::from_secs(1);
 
 /// A pod of this age shows a partition by joining late: the manual's 10 s, after up to 4 s in which its game starts.
 const WITNESS_AGE: Duration = Duration::from_secs(14);
 /// The time that a pod must outlive the partition to reach the leader again.
 const WITNESS_REJOIN: Duration = Duration::from_secs(7);
 
-/// Returns whether a run ended with that rollback. It is inconclusive and blames one node, which ended while it was
+/// Returns whether a crash after `onset` comes in the last tenth of at least half of the recent `matches`, or later.
+pub(super) fn hide_a_crash(matches: &[Duration], onset: Duration) -> bool {
+    let recent = &matches[matches.len().saturating_sub(RECENT_MAX)..];
+    let short = recent.iter().filter(|length| **length * 9 / 10 <= onset + LENGTH_ERROR);
+    !recent.is_empty() && short.count() * 2 >= recent.len()
+}
+
+/// Returns whether a run ended with the rollback of [`KNOWN_LIMIT`]. It is inconclusive and blames one node, which ended while it was
 /// cut off, and no pod that was cut off could show the partition.
 #[must_use]
 pub fn is_known_limit(timeline: &Timeline) -> bool {

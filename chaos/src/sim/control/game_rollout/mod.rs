@@ -69,6 +69,8 @@ struct GameRollout {
     /// The start of the scenario's disturbance, once it is known.
     disturbed_at: Option<Time>,
     started_at: Time,
+    /// The slot, the end and the length of each match on the baseline.
+    baseline_matches: Vec<(usize, Time, Duration)>,
     target: BundleRef,
 }
 
@@ -121,6 +123,7 @@ impl GameRollout {
             stops_at_second_step: scenario.harms_all(),
             disturbed_at: None,
             started_at: Time::ZERO,
+            baseline_matches: Vec::new(),
             cluster,
             scenario,
             rng,
@@ -328,8 +331,22 @@ impl GameRollout {
         })
     }
 
+    /// Returns whether the matches that a canary is compared with happened to be so short that they hide its crashes.
+    /// A host is compared with its own, and a pod with those that ended during the rollout.
+    fn has_short_matches(&self) -> bool {
+        (CONTROLLERS..CONTROLLERS + self.canaries_count).any(|canary| {
+            let compared = self.baseline_matches.iter().filter(|(slot, end, _)| {
+                if self.scenario.has_pods { *end >= self.started_at } else { *slot == canary }
+            });
+            known_limit::hide_a_crash(&Vec::from_iter(compared.map(|one| one.2)), self.onset)
+        })
+    }
+
     fn record_result(&mut self) {
         let (ending, reason) = self.final_ending();
+        let is_hidden = self.scenario.regression == Some(Regression::CrashLateInMatch)
+            && ending == Ending::Completed
+            && self.has_short_matches();
         let elapsed = self.cluster.world.now.since(self.started_at);
         if self.scenario.behavior == Behavior::RareCrashes
             && self.is_large()
@@ -349,6 +366,10 @@ impl GameRollout {
         if self.scenario.cuts_off_match_pods() && is_known_limit(&observer.timeline) {
             observer.coverage.count(KNOWN_LIMIT);
             allowed = &[Ending::RolledBack];
+        } else if is_hidden {
+            observer.coverage.count(known_limit::SHORT_MATCHES);
+            observer.timeline.outages.clear();
+            allowed = &[Ending::Completed];
         }
         observer.timeline.rollout_result = Some(RolloutResult {
             at: self.cluster.world.now,

@@ -75,6 +75,7 @@ impl Matches {
         let harm = if has_target { run.harmful_exit(now) } else { None };
         let Some(exit) = harm.or(forced).or(run.planned_exit(now)) else { return };
         run.stopped = Some((now, exit));
+        self.has_drained_game |= self.row.incident == Some(Incident::Drain) && forced.is_some();
         let name = fleet.cluster.name(slot);
         fleet
             .cluster

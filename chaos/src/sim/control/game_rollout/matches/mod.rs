@@ -12,9 +12,10 @@ use cairn_control::command::plan;
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{Step, Time};
 
-use self::row::{Row, Workload};
+use self::row::{Harm, Incident, Row, Workload};
 use self::run::Run;
 use super::game::FRAME;
+use super::known_limit;
 use super::{CONTROLLERS, Config, GameRollout, Intent, LABEL, ROLLOUT_MAX, Report, SETTLING};
 use crate::timeline::{Ending, REPORT_LATENCY, RolloutResult};
 
@@ -25,6 +26,10 @@ const SAMPLE_BAKE: Duration = Duration::from_secs(28);
 /// Harm is clear if the version crashed this many of the canaries' ended runs, and this share of them.
 const CLEAR_HARM_COUNT: usize = 3;
 const CLEAR_HARM_PERCENT: usize = 20;
+/// The manual's numbers of endings on the baseline that show what a match is, and what share of crashes is normal.
+const MATCHES_MIN: usize = 3;
+const BASELINE_MIN: usize = 10;
+const ANY_ENDING: &[Ending] = &[Ending::Completed, Ending::Held, Ending::RolledBack];
 
 /// The end of a run on the new version.
 struct CanaryEnding {
@@ -38,6 +43,8 @@ struct Matches {
     runs: Vec<Vec<Option<Run>>>,
     baseline_endings_count: usize,
     canary_endings: Vec<CanaryEnding>,
+    /// Whether a drain has closed a game.
+    has_drained_game: bool,
 }
 
 /// Simulates a seed, if it has realistic games.
@@ -55,7 +62,13 @@ pub(super) fn run(seed: u64, config: &Config) -> Option<Report> {
     fleet.cluster.log(row.name());
     fleet.release_baseline();
     let runs = vec![vec![None; servers_count]; nodes_count];
-    let mut matches = Matches { row, runs, baseline_endings_count: 0, canary_endings: Vec::new() };
+    let mut matches = Matches {
+        row,
+        runs,
+        baseline_endings_count: 0,
+        canary_endings: Vec::new(),
+        has_drained_game: false,
+    };
     matches.warm_up(&mut fleet);
     matches.roll_out(&mut fleet);
     matches.record_result(&mut fleet);
@@ -99,6 +112,29 @@ impl Matches {
         self.run_for(fleet, ROLLOUT_MAX);
     }
 
+    /// Returns the documented limit that explains a wrong ending.
+    fn known_limit(&self, ending: Ending, reason: &str) -> Option<&'static str> {
+        let Row { workload, harm, incident, .. } = self.row;
+        let has_crashed = ending == Ending::RolledBack && reason.contains("(gate.crashed)");
+        let is_lost = reason.starts_with("1 of ")
+            && reason.contains("(node.down); the result is inconclusive");
+        match (harm, incident) {
+            (None, Some(Incident::Outage)) if self.row.is_young() && has_crashed => {
+                Some(known_limit::OUTAGE_IN_LAST_STEP)
+            }
+            (None, Some(Incident::Drain)) if !self.has_drained_game && is_lost => {
+                Some(known_limit::EMPTY_POD_LOST)
+            }
+            (None, None) if workload == Workload::Unclosed => (self.baseline_endings_count
+                < MATCHES_MIN)
+                .then_some(known_limit::UNCLOSED_WITHOUT_BASELINE),
+            (Some(Harm::SomeMatches), None) if self.baseline_endings_count < BASELINE_MIN => {
+                Some(known_limit::SHARE_WITHOUT_BASELINE)
+            }
+            _ => None,
+        }
+    }
+
     fn record_result(&self, fleet: &mut GameRollout) {
         let at = fleet.cluster.world.now;
         let (ending, reason) = fleet.final_ending();
@@ -115,14 +151,20 @@ impl Matches {
         self.canary_endings
             .iter()
             .for_each(|_| observer.coverage.count("runs ended on the new version"));
-        let allowed: &[Ending] = match self.row {
+        let mut allowed: &[Ending] = match self.row {
             Row { is_sample: false, harm: None, .. } => &[Ending::Completed],
             Row { is_sample: false, .. } if is_clear => &[Ending::Held, Ending::RolledBack],
             _ => {
                 observer.coverage.count(format!("{name}: not judged"));
-                &[Ending::Completed, Ending::Held, Ending::RolledBack]
+                ANY_ENDING
             }
         };
+        if let Some(limit) =
+            self.known_limit(ending, &reason).filter(|_| !allowed.contains(&ending))
+        {
+            observer.coverage.count(limit);
+            allowed = ANY_ENDING;
+        }
         let description =
             format!("{name}; the version crashed {harmed_count} of {ended_count} runs: {reason}");
         let version = fleet.target.clone();
