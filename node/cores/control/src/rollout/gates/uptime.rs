@@ -7,8 +7,8 @@
 //!
 //! **Holds** after the bake time, while a canary runs such a program and none of those servers has lasted that long.
 //! One is enough for the whole rollout. So after a rolling update, the new servers need a whole bake time, in which
-//! a late crash shows. A worker that is recycled, which means replaced cleanly twice beside one agent, adds up the
-//! time of its ended runs. The gate on [matches](super::matches) holds the step if its exits are unlike the baseline's.
+//! a late crash shows. A worker that is recycled, which means replaced cleanly three times beside one agent, adds
+//! up the time of its ended runs. The gate on [matches](super::matches) holds the step if its exits are unlike the baseline's.
 //!
 //! **Never fails** the step.
 

@@ -16,8 +16,9 @@ const BLIPS_MAX: u64 = 2;
 /// So many replacements that fail to start are a crash loop, however short the usual runs are. It must exceed a few
 /// quick deploys, and is otherwise a guess.
 const FAILED_STARTS_MAX: u64 = 6;
-/// A server that is replaced cleanly so often within a step is recycled. A rolling update replaces each one once.
-const RECYCLED_MIN: u32 = 2;
+/// A server that is replaced cleanly so often within a step is recycled. A rolling update and its revert replace each
+/// one twice. With more, workers that last almost a bake time would reach the default progress deadline.
+const RECYCLED_MIN: u32 = 3;
 /// The replacements after which an opposite habit has taken over. The value is a guess.
 const PROMPTNESS_MAX: i8 = 8;
 /// A slot's record may be one long match, so it counts as that of so many servers. The value is a guess.
@@ -282,7 +283,7 @@ impl Slot {
     }
 
     /// Returns the time that the ended runs of a recycled server, such as a worker with a limit on its requests, have
-    /// been up in this step. The current run does not count: after two restarts by hand, it may still crash late.
+    /// been up in this step. The current run does not count: after restarts by hand, it may still crash late.
     pub(crate) fn recycled_uptime(&self) -> Option<Duration> {
         (self.recycled_count >= RECYCLED_MIN).then(|| self.recycled_at.since(self.baking_since))
     }

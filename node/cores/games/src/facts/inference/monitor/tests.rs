@@ -617,22 +617,24 @@ fn a_rerun_that_overtakes_the_rollback_has_no_new_loss() {
 }
 
 #[test]
-fn uptime_adds_up_once_the_same_server_has_been_replaced_cleanly_twice() {
+fn uptime_adds_up_once_the_same_server_has_been_replaced_cleanly_three_times() {
     use ServerState::{Closed, Ended};
-    for (version, seats, endings, is_baked) in [
-        (NEW, 1, &[(0, Closed); 3][..], true),
+    for (version, seats, seconds, endings, is_baked) in [
+        (NEW, 1, 11, &[(0, Closed); 3][..], true),
         // The ended runs are together shorter than the bake time.
-        (NEW, 1, &[(0, Closed); 2], false),
-        (NEW, 1, &[(0, Ended), (0, Closed), (0, Closed), (0, Closed)], false),
-        (OLD, 1, &[(0, Closed); 3], false),
+        (NEW, 1, 7, &[(0, Closed); 3], false),
+        // A deploy and its revert.
+        (NEW, 1, 20, &[(0, Closed); 2], false),
+        (NEW, 1, 11, &[(0, Ended), (0, Closed), (0, Closed), (0, Closed)], false),
+        (OLD, 1, 11, &[(0, Closed); 3], false),
         // The other server was replaced only once.
-        (NEW, 2, &[(0, Closed), (1, Closed), (0, Closed)], false),
+        (NEW, 2, 11, &[(0, Closed), (0, Closed), (1, Closed), (0, Closed)], false),
     ] {
         let mut node = Node::with(&vec!["api"; seats]);
         let mut ids = [0, 1];
         node.serve(version);
         for (seat, state) in endings {
-            node.run(11);
+            node.run(seconds);
             node.end(ids[*seat], *state);
             node.run(1);
             ids[*seat] = node.start("api");
