@@ -12,7 +12,7 @@ use crate::abi::{
 };
 use crate::callers::Callers;
 use crate::failure::{Failure, Result};
-use crate::{answer, args};
+use crate::{answer, args, cairn_content};
 
 /// The rules of one channel, for one thread of a game. Opened by `cairn_open`, closed by `cairn_close`.
 // Locked during each call, so a concurrent call from another thread fails safely.
@@ -21,12 +21,16 @@ pub struct cairn_rules(pub(crate) Mutex<Rules>);
 pub(crate) struct Rules {
     pub(crate) reader: Reader,
     version: Arc<Version>,
+    /// What `cairn_pin` hands out for `version`.
+    content: Arc<cairn_content>,
     /// The version that [`Rules::follow_streams`] last left. The arguments of that call may point into it.
     left_version: Option<Arc<Version>>,
     /// One context per trigger for loading the bytes of generated code, created on first use.
     contexts: Vec<Option<Context>>,
     /// The context started by `cairn_begin`.
     current: Option<Context>,
+    /// The time, the seed and the player of the last `cairn_begin`.
+    begun_with: (i64, u64, u64),
     outcome: Outcome,
     pity: Pity,
     pub(crate) callers: Callers,
@@ -68,10 +72,12 @@ impl Rules {
         let mut rules = Rules {
             pity: Pity::new(&version),
             reader,
+            content: Arc::new(cairn_content(Arc::clone(&version))),
             version,
             left_version: None,
             contexts: Vec::new(),
             current: None,
+            begun_with: (0, 0, 0),
             outcome: Outcome::new(),
             callers: Callers::default(),
         };
@@ -91,10 +97,12 @@ impl Rules {
     }
 
     /// Updates a service that has only long-lived requests open. A context from `cairn_begin` keeps its version,
-    /// because its result or further rolls may follow.
+    /// because its result or further rolls may follow. So does pinned content, which must agree with the results until
+    /// an update or a request tells the game to pin again.
     #[inline]
     pub(crate) fn follow_streams(&mut self) {
-        if self.current.is_none() && self.reader.follow_streams() {
+        let is_held = self.current.is_some() || Arc::strong_count(&self.content) > 1;
+        if !is_held && self.reader.follow_streams() {
             self.left_version = Some(std::mem::replace(&mut self.version, self.reader.pin()));
             self.reset();
         }
@@ -103,6 +111,7 @@ impl Rules {
     /// Discards the state of the previous version.
     fn reset(&mut self) {
         self.callers.current.hold(&self.version);
+        self.content = Arc::new(cairn_content(Arc::clone(&self.version)));
         self.current = None;
         self.contexts.clear();
         self.contexts.resize_with(self.version.image().trigger_count(), || None);
@@ -166,9 +175,9 @@ impl Rules {
         Ok((answer::value(&self.version, param.name, param.slot.ty, found.value), found.variant))
     }
 
-    pub(crate) fn pin(&mut self) -> Arc<Version> {
+    pub(crate) fn pin(&mut self) -> Arc<cairn_content> {
         self.follow_streams();
-        Arc::clone(&self.version)
+        Arc::clone(&self.content)
     }
 
     fn unknown(&self, kind: &str, name: &str) -> Failure {
@@ -177,11 +186,16 @@ impl Rules {
     }
 
     pub(crate) fn begin(&mut self, on: &str, now_ms: i64, seed: u64, player: u64) -> Result<()> {
-        self.callers.begin();
+        // C# and Java repeat an evaluation that has moved to another thread, even between its result and its rolls.
+        let has_moved = self.callers.begin();
+        let is_same = std::mem::replace(&mut self.begun_with, (now_ms, seed, player))
+            == (now_ms, seed, player);
         // A failure leaves no context, so a game that ignores the status cannot evaluate a stale one.
         let mut before = self.current.take();
         let version = Arc::as_ptr(&self.version);
-        self.follow_streams();
+        if !(has_moved && is_same && before.is_some()) {
+            self.follow_streams();
+        }
         before.take_if(|_| Arc::as_ptr(&self.version) != version);
         let on = match on.strip_prefix("timer.") {
             Some(timer) => self.version.timer(timer)?,

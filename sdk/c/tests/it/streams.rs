@@ -2,13 +2,13 @@
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
-use std::ptr::{null, null_mut};
+use std::ptr::{null, null_mut, with_exposed_provenance_mut};
 
 use cairn_c::abi::cairn_answer;
 use cairn_c::abi::cairn_status::CAIRN_OK;
 use cairn_c::{
-    cairn_begin, cairn_decide, cairn_param, cairn_request, cairn_request_begin, cairn_request_end,
-    cairn_request_long_lived, cairn_serve_requests,
+    cairn_begin, cairn_decide, cairn_param, cairn_pin, cairn_request, cairn_request_begin,
+    cairn_request_end, cairn_request_long_lived, cairn_serve_requests, cairn_unpin,
 };
 use cairn_harness::blocking::until;
 use cairn_sdk::live::{generation_path, word};
@@ -17,6 +17,7 @@ use cairn_sdk::{Kills, kills};
 use crate::calls::Rules;
 
 const CHANNEL: &str = "cases/dev";
+const NOW_MS: i64 = 1_795_208_399_999;
 
 impl Rules {
     /// Returns the request, and whether the rules have changed.
@@ -43,7 +44,7 @@ impl Rules {
 
     fn begin(&self) {
         // SAFETY: An open handle, and a NUL-terminated string.
-        let status = unsafe { cairn_begin(self.0, c"login".as_ptr(), 1_795_208_399_999, 2, 14) };
+        let status = unsafe { cairn_begin(self.0, c"login".as_ptr(), NOW_MS, 2, 14) };
         assert_eq!(status, CAIRN_OK);
     }
 
@@ -74,6 +75,16 @@ impl Rules {
     }
 }
 
+/// Waits until another service has loaded a change, which shows how long that takes.
+fn await_loading() {
+    let other = Rules::open();
+    let (stream, _) = other.request(true);
+    other.kill();
+    other.await_kill();
+    // SAFETY: The request is open.
+    unsafe { cairn_request_end(stream, true) };
+}
+
 #[test]
 fn a_stream_follows_a_kill_at_its_next_evaluation_and_the_next_request_reports_that() {
     let rules = Rules::open();
@@ -95,16 +106,51 @@ fn nothing_changes_beside_an_ordinary_request_or_a_game_loop() {
         let open = [true, has_frames].map(|is_long_lived| rules.request(is_long_lived).0);
         rules.kill();
         rules.begin();
-        // Another service shows how long the change takes to load.
-        let other = Rules::open();
-        let (stream, _) = other.request(true);
-        other.kill();
-        other.await_kill();
+        await_loading();
         rules.begin();
         assert!(!rules.is_killed(), "{has_frames}");
         // SAFETY: The requests are open.
-        open.into_iter()
-            .chain([stream])
-            .for_each(|request| unsafe { cairn_request_end(request, true) });
+        open.into_iter().for_each(|request| unsafe { cairn_request_end(request, true) });
     }
+}
+
+#[test]
+fn pinned_content_keeps_its_version_until_it_is_released() {
+    let rules = Rules::open();
+    let ((stream, _), mut content) = (rules.request(true), null());
+    // SAFETY: An open handle, and a writable output pointer.
+    assert_eq!(unsafe { cairn_pin(rules.0, &raw mut content) }, CAIRN_OK);
+    rules.kill();
+    for _ in 0..2 {
+        rules.begin();
+        assert!(!rules.is_killed());
+        await_loading();
+    }
+    // SAFETY: The content is pinned.
+    unsafe { cairn_unpin(content) };
+    rules.await_kill();
+    // SAFETY: The request is open.
+    unsafe { cairn_request_end(stream, true) };
+}
+
+#[test]
+fn an_evaluation_that_is_repeated_on_another_thread_keeps_its_version() {
+    let rules = Rules::open();
+    let (stream, _) = rules.request(true);
+    rules.begin();
+    rules.kill();
+    let handle = rules.0.expose_provenance();
+    for _ in 0..2 {
+        // SAFETY: The handle outlives the thread, and the string is NUL-terminated.
+        let repeat = move || unsafe {
+            cairn_begin(with_exposed_provenance_mut(handle), c"login".as_ptr(), NOW_MS, 2, 14)
+        };
+        assert_eq!(std::thread::spawn(repeat).join().unwrap(), CAIRN_OK);
+        await_loading();
+    }
+    rules.begin();
+    assert!(!rules.is_killed());
+    rules.await_kill();
+    // SAFETY: The request is open.
+    unsafe { cairn_request_end(stream, true) };
 }
