@@ -80,18 +80,24 @@ impl<'a> Trial<'a> {
         let inputs = SIDES.map(|side| space.inputs_by_slot(side));
         let timers = [0, 1].map(|side| self.active_timers(side, situation.at_ms));
         let branches = self.branches(is_paired);
+        let have_own_draws = match &self.formulas {
+            [Some(old), Some(new)] if is_paired => old.draws_unlike(new) && new.draws_unlike(old),
+            _ => false,
+        };
         let any = std::iter::repeat_n(&[][..], INPUTS as usize);
         for (branch, number) in any.chain(branches.iter().map(Vec::as_slice)).zip(0..) {
             if rows.is_empty() && number >= FAILURES_MAX {
                 break;
             }
-            // A draw that only one version makes would show a difference that no seed has.
+            // If each version makes a draw of its own, the two may agree on every seed, so neither is forced.
             let is_shared = |test| {
                 sides
                     .clone()
                     .all(|side| self.formulas[side].as_ref().is_some_and(|one| one.has(test)))
             };
-            let lucky = Vec::from_iter(branch.iter().copied().filter(|(test, _)| is_shared(*test)));
+            let lucky = Vec::from_iter(
+                branch.iter().copied().filter(|(test, _)| !have_own_draws || is_shared(*test)),
+            );
             let start = space.inputs.iter().zip(0..).map(|(input, index)| match number {
                 0 if input.accepts(input.max) => input.max,
                 1 if input.accepts(input.min) => input.min,

@@ -140,6 +140,16 @@ impl Formula {
         self.known.contains_key(&id)
     }
 
+    /// Returns whether it has a conditional on a draw that the `other` version does not make.
+    pub(in crate::plan) fn draws_unlike(&self, other: &Formula) -> bool {
+        self.parts.iter().any(|part| match part.op {
+            Op::Apply(SELECT, [.., Some(test)]) => {
+                self.parts[test].has_draw && !other.has(self.parts[test].id)
+            }
+            _ => false,
+        })
+    }
+
     /// Returns up to `limit` branches of the values. Those that the `other` version lacks come first.
     pub(in crate::plan) fn branches(&self, other: Option<&Formula>, limit: usize) -> Vec<Branch> {
         let is_shared = |at: usize| other.is_some_and(|other| other.has(self.parts[at].id));

@@ -86,6 +86,7 @@ fn a_typo_in_a_rare_branch_is_found() {
             "(10 to 30000)",
         ),
         ("chance(0.000001) ? «300¦30000» : 10".to_owned(), "(10 to 30000)"),
+        ("«¦chance(0.000001) ? 30000 : »10".to_owned(), "(10 to 30000)"),
         (String::from_iter((25..45).map(lookup)) + "250", "(250 to 3700)"),
     ] {
         let rule = format!("rule \"a\" {{;on = boss_kill;emit \"x\" {{ n = {value} }};}}");
