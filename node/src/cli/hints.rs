@@ -130,7 +130,7 @@ fn split<'a>(cairn: &'a Command, words: &'a [String]) -> (Option<&'a Command>, O
 pub(super) fn for_parse_error(cairn: &Command, error: &clap::Error, words: &[String]) -> Failure {
     let text = error.to_string();
     let text = text.trim().strip_prefix("error: ").unwrap_or(text.trim());
-    if let Some(hint) = for_two_versions(words) {
+    if let Some(hint) = for_two_versions(words).filter(|_| words[1] == "diff") {
         return Failure::usage(text.lines().next().unwrap_or(text)).hint(hint);
     }
     let (command, operand) = split(cairn, words);

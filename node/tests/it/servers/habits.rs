@@ -51,6 +51,7 @@ fn each_guess_keeps_its_exit_code_and_names_the_right_command() {
     });
     let answers = String::from_iter(answers);
     assert!(answers == SNAPSHOT, "habits.txt would be:\n{answers}");
+    cli.fails(2, "plan 1.0.0.bundle 1.0.1.bundle --max-odd-change 3x", &["--max-odds-change"]);
     assert_eq!(cli.ok("version"), cli.ok("--version"));
     assert!(cli.ok("explain crash_loop").contains("a game keeps ending early"));
 }
