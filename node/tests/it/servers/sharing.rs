@@ -209,6 +209,26 @@ fn rows_are_merged_by_key_and_only_chosen_inputs_are_committed() {
 }
 
 #[test]
+fn a_value_does_not_move_to_other_conditions_even_if_git_sees_no_conflict() {
+    let _slot = slot::take();
+    let studio = Studio::new();
+    let with = |zone: &str, value: u32| {
+        let lines = format!("zone = \"{zone}\"\n    shard = \"one\"\n    value = {value}");
+        RULES.replace("# tuned", &format!("# tuned\n  override {{\n    {lines}\n  }}"))
+    };
+    studio.push("alice", FILE, &with("eu", 5));
+    studio.git("bob").ok("pull");
+    studio.push("alice", FILE, &with("us", 5));
+    write(studio.path("bob").join(FILE), with("eu", 500));
+    studio.git("bob").ok("commit --all --message Value");
+    let console = studio.console("bob");
+    let browser = Browser::open(&console);
+    let page = get_changes(&browser, "").returns(200).text();
+    get_changes(&browser, &format!("&keep-{}=theirs", after(&page, "name=\"keep-"))).returns(303);
+    assert_eq!(studio.rules("bob"), with("us", 5));
+}
+
+#[test]
 fn a_merge_that_fails_a_test_or_has_no_values_changes_nothing() {
     let _slot = slot::take();
     let studio = Studio::new();

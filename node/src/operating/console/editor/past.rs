@@ -34,13 +34,20 @@ impl Editor {
         if history.generations.is_empty() {
             return Ok(None);
         }
-        let Moment { baseline, canary, kills, near_change_ms } = Moment::of(&history, at_ms)?;
+        let refer_to_controller = |failure: Failure| {
+            match status.controller {
+            true => failure,
+            false => failure.hint("this agent is no controller, and keeps less: start the console with a controller's `--addr`"),
+        }
+        };
+        let Moment { baseline, canary, kills, near_change_ms } =
+            Moment::of(&history, at_ms).map_err(refer_to_controller)?;
         let shown = canary.filter(|_| field(query, "rules") == "canary").unwrap_or(baseline);
         let Step { version: name, digest, envelope_bytes, .. } = shown.clone();
         let bundle = BundleRef { digest, version: name.clone(), envelope_bytes };
         let version = runtime.block_on(Version::download(&client, &bundle)).map_err(|failure| match failure.exit {
-            Exit::Usage => Failure::usage(format!("{name} was live at that time, but is no longer retained, so the result cannot be known"))
-                .hint("under Rules, you can choose today's live version instead"),
+            Exit::Usage => refer_to_controller(Failure::usage(format!("{name} was live at that time, but is no longer retained, so the result cannot be known"))
+                .hint("under Rules, you can choose today's live version instead")),
             _ => failure,
         })?;
         // A kill that still holds may be older than the history, and knows the rules that its fragment had.

@@ -113,21 +113,32 @@ impl Merge<'_> {
             return Err(Failure::new(Exit::Conflict, message)
                 .hint(format!("ask {}", self.authors(1, None))));
         }
+        let conflicted = BTreeSet::from_iter(files.keys().copied());
+        let modified = self.modified_by_both()?;
+        for (name, stages) in &modified {
+            let stages = stages.iter().map(|(mode, blob)| (mode.as_str(), blob.as_str()));
+            files.entry(name).or_insert_with(|| stages.collect());
+        }
         for (name, stages) in files {
             name.clone_into(&mut resolver.file);
-            let (mode, merged) =
-                self.file(name, &stages, current, resolver)?.map_err(|Unmergeable(reason)| {
-                    Failure::new(
-                        Exit::Conflict,
-                        format!(
-                            "your changes of {name} cannot be merged with the new ones: {reason}"
-                        ),
-                    )
-                    .hint(format!(
-                        "ask {} to merge it with you, by `git pull`",
-                        self.authors(1, Some(name))
-                    ))
-                })?;
+            let known_count = resolver.conflicts.len();
+            let merged = self.file(name, &stages, current, resolver)?;
+            // Git's own result stays unless it combines two halves of one value, such as an event's start and end.
+            let needs_choice = merged.is_ok() && resolver.conflicts.len() > known_count;
+            if !conflicted.contains(name) && !needs_choice {
+                resolver.conflicts.truncate(known_count);
+                continue;
+            }
+            let (mode, merged) = merged.map_err(|Unmergeable(reason)| {
+                Failure::new(
+                    Exit::Conflict,
+                    format!("your changes of {name} cannot be merged with the new ones: {reason}"),
+                )
+                .hint(format!(
+                    "ask {} to merge it with you, by `git pull`",
+                    self.authors(1, Some(name))
+                ))
+            })?;
             let blob = git("hash-object -w --stdin").input(merged).text()?;
             git("update-index -z --index-info")
                 .input(format!("{mode} {blob}\t{name}\0"))
@@ -136,7 +147,35 @@ impl Merge<'_> {
         git("write-tree").text()
     }
 
-    /// Merges a file whose lines conflict. Returns its mode and its content.
+    /// Returns the rule files that both sides have modified, with their stages as in a conflict.
+    fn modified_by_both(&self) -> Result<BTreeMap<String, [(String, String); 3]>, Failure> {
+        let base = self.repository.git("merge-base").args(&self.commits).text()?;
+        let modified = |commit: &String| {
+            let diff = self.repository.git("diff-tree -r -z --no-renames --diff-filter=M");
+            diff.args([&base, commit]).items()
+        };
+        let (ours, theirs) = (modified(&self.commits[0])?, modified(&self.commits[1])?);
+        let [ours, theirs] = [&ours, &theirs].map(|items| {
+            // Each file has `:OLD_MODE NEW_MODE OLD_BLOB NEW_BLOB M`, and then its name.
+            BTreeMap::from_iter(
+                items.chunks_exact(2).map(|pair| (&pair[1], Vec::from_iter(pair[0].split(' ')))),
+            )
+        });
+        let rules = ours.iter().filter(|(name, _)| cairn_sources::is_ours(Path::new(name)));
+        let stages = rules.filter_map(|(name, ours)| {
+            let (&[_, mode, base, ours, _], &[.., theirs, _]) = (&ours[..], &theirs.get(name)?[..])
+            else {
+                return None;
+            };
+            Some((
+                (*name).clone(),
+                [base, ours, theirs].map(|blob| (mode.to_owned(), blob.to_owned())),
+            ))
+        });
+        Ok(stages.collect())
+    }
+
+    /// Merges a file by its values. Returns its mode and its content.
     fn file(
         &self,
         name: &str,
