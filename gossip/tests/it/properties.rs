@@ -87,10 +87,11 @@ fn body() -> impl Strategy<Value = Body> {
     prop_oneof![
         hello,
         content(100).prop_map(Body::Swim),
+        // Trailing bytes are those of a later release, which sends every field of this one.
         (digest(), digest()).prop_map(|(root, vector)| Body::Heartbeat {
             root,
             vector,
-            state: JoinState::CatchingUp.into()
+            state: cairn_gossip::LogState { join: JoinState::CatchingUp, unchanged_ms: Some(0) }
         }),
         (digest(), page, any::<bool>()).prop_map(|(root, page, reply)| Body::Summary {
             state: cairn_gossip::LogState { join: JoinState::Current, unchanged_ms: Some(300) },
