@@ -106,6 +106,9 @@ pub(crate) const BASELINE_WAIT: Duration = Duration::from_secs(5);
 /// A shorter record of the baseline during a rollout counts as this long, so that one ending just before activation
 /// shows no high rate. The value is a guess.
 pub(crate) const CONCURRENT_MS_MIN: u64 = 30_000;
+/// The time for which crashes are still an outage's after it was last seen. One clean ending hides an outage until the
+/// baseline has crashed twice more. The value is a guess.
+pub(crate) const OUTAGE_LINGER: Duration = Duration::from_secs(10);
 /// The time by which reports may overtake each other. A guess: above the usual delay of gossip, and below the time
 /// that a pod takes to start and crash.
 pub(crate) const REPORT_SKEW: Duration = Duration::from_secs(1);

@@ -35,6 +35,7 @@ use self::witness::Headcount;
 pub(super) use self::witness::Witness;
 use super::failure::Failure;
 use super::view::BootId;
+use crate::timing::OUTAGE_LINGER;
 
 /// The servers of one rollout. A new leader rebuilds this from the reports.
 #[derive(Debug, Default)]
@@ -68,7 +69,9 @@ struct Boot {
     empty_since: Option<Time>,
     /// Whether its [`Departure`] is recorded. Its last report stays visible for a while.
     has_left: bool,
-    /// Its endings on the version up to the last outage of the program that has its streak.
+    /// The time at which the program that has its streak last had an outage, and its endings on the version that
+    /// outages explain.
+    outage_at: Option<Time>,
     exits_in_outage: u64,
 }
 
@@ -135,6 +138,9 @@ impl GameFacts {
             let boot = self.boots.entry(witness.id).or_insert(known);
             let streak = witness.servers.streak.as_ref();
             if streak.is_some_and(|(server, _)| self.runs.outages.contains(server)) {
+                boot.outage_at = Some(now);
+            }
+            if boot.outage_at.is_some_and(|at| now.since(at) < OUTAGE_LINGER) {
                 boot.exits_in_outage = witness.measured.canary.exits;
             }
             let Some(departure) = boot.update(witness, now) else { continue };
@@ -353,7 +359,8 @@ mod tests {
     #[test]
     fn a_streak_from_an_outage_fails_its_canary_only_if_it_goes_on() {
         let mut games = GameFacts::default();
-        let mut fails = |exits: u64, has_outage: bool| {
+        let fails = |(second, exits, has_outage): (u64, u64, bool)| {
+            let now = Time::from_millis(second * 1_000);
             let canary = Tally { exits, game_ms: exits * 2_000, ..Tally::default() };
             let measured = Measurements { canary, ..Measurements::default() };
             let streak = Some(("game".to_owned(), canary));
@@ -369,10 +376,11 @@ mod tests {
             }];
             games.runs.outages = has_outage.then(|| "game".to_owned()).into_iter().collect();
             let history = Tally { game_ms: 600_000, ..Tally::default() };
-            games.record(&witnesses, history, canary, |_| true, SHORT_MAX, Time::ZERO);
-            !games.assess(&witnesses, Time::ZERO).failures.is_empty()
+            games.record(&witnesses, history, canary, |_| true, SHORT_MAX, now);
+            !games.assess(&witnesses, now).failures.is_empty()
         };
-        assert_eq!([fails(7, true), fails(7, false), fails(8, false)], [false, false, true]);
+        let observations = [(0, 6, true), (2, 7, false), (20, 7, false), (22, 8, false)];
+        assert_eq!(observations.map(fails), [false, false, false, true]);
     }
 
     #[test]
