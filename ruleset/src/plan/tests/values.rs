@@ -114,10 +114,11 @@ proptest! {
             let killed = live.each_ref().map(|one| one.without_overrides(["price"].into_iter()).unwrap_or(one.clone()));
             let pair = |query: Query<'_>, is_killed: bool| if is_killed { &killed } else { &live }.each_ref().map(|image| read(image, query));
             let own = review.edited.iter().chain(&review.affected).filter(|one| one.change.name == "price");
-            let lines = own.flat_map(|one| if one.values.is_empty() { &one.edits } else { &one.values });
+            let reads = Resolver::new(comparison).reads("price");
+            // Without overrides, the edit is the change that players get.
+            let lines = own.flat_map(|one| if reads.has_overrides { &one.values } else { &one.edits });
             let listed = Vec::from_iter(lines.filter_map(|line| Some([line.detail.old.clone()?, line.detail.new.clone()?])));
 
-            let reads = Resolver::new(comparison).reads("price");
             let examples = Vec::from_iter(reads.groups.iter().map(|group| {
                 let query = Query { scope: &group.scope, player: group.player.unwrap_or(0), now_ms: group.at_ms };
                 pair(query, group.is_killed)
