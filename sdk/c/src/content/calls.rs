@@ -134,7 +134,7 @@ pub unsafe extern "C" fn cairn_content_file_at(
     file: *mut cairn_file,
 ) -> bool {
     // SAFETY: The game passes pinned content, or null, which has no files.
-    let version = unsafe { content.cast::<Version>().as_ref() };
+    let version = unsafe { content.as_ref() }.map(|content| &content.0);
     let Some(found) = version.and_then(|version| version.content().file_at(position)) else {
         return false;
     };
