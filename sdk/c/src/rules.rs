@@ -21,7 +21,7 @@ pub struct cairn_rules(pub(crate) Mutex<Rules>);
 pub(crate) struct Rules {
     pub(crate) reader: Reader,
     version: Arc<Version>,
-    /// What `cairn_pin` hands out for `version`.
+    /// The content that `cairn_pin` returns. Its reference count shows whether the game holds a pin.
     content: Arc<cairn_content>,
     /// The version that [`Rules::follow_streams`] last left. The arguments of that call may point into it.
     left_version: Option<Arc<Version>>,

@@ -1,7 +1,8 @@
 //! The wrong endings that the simulation counts instead of reporting them.
 //!
 //! In each, the fleet shows the leader what it would show if the ending were right. `docs/rollouts-reference.md` lists
-//! them all. The conditions read only the ground truth, and `xtask/src/search.rs` adds up the counts of these labels.
+//! them all. The conditions read the ground truth and the rollback's reason. They use the product's thresholds, so they
+//! cannot show that those are wrong. `xtask/src/search.rs` adds up the counts of these labels.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ pub(super) const UNCLOSED_WITHOUT_BASELINE: &str =
 /// With under ten endings on the baseline, no share of crashes is known to be normal.
 pub(super) const SHARE_WITHOUT_BASELINE: &str =
     "known limit: some matches crashed, and the baseline had finished few";
-/// Where matches end by a signal, a crash that comes as late as the usual ending looks like one.
+/// Where matches end by a signal, a crash after the usual match length is indistinguishable from a normal exit.
 pub(super) const SHORT_MATCHES: &str =
     "known limit: the baseline's last matches were about as short as the crashed ones";
 
@@ -41,8 +42,8 @@ pub(super) fn hide_a_crash(matches: &[Duration], onset: Duration) -> bool {
     !recent.is_empty() && short.count() * 2 >= recent.len()
 }
 
-/// Returns whether a run ended with the rollback of [`KNOWN_LIMIT`]. It is inconclusive and blames one node, which ended while it was
-/// cut off, and no pod that was cut off could show the partition.
+/// Returns whether a run ended with the rollback of [`KNOWN_LIMIT`]. It is inconclusive and blames one node, which
+/// ended while it was cut off, and no pod that was cut off could show the partition.
 #[must_use]
 pub fn is_known_limit(timeline: &Timeline) -> bool {
     let Some(end) = timeline.writes.last().map(|write| &write.directive) else { return false };
