@@ -1,12 +1,12 @@
 //! Tells operators when an object's spec has not done what it seems to say.
 
-use cairn_gossip::directive::Kind;
+use cairn_gossip::directive::{Cause, Kind, Reason};
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
 use super::decision::Action;
 use super::ledger::{Effect, Ledger, latest_change};
-use super::{Report, Request, approval, report};
+use super::{Report, Request, WRITER, approval, report};
 
 /// The time for which a version that a Helm rollback has brought back is a finding. It may be intended.
 const RESTORED_MS: u64 = 60 * 60_000;
@@ -26,7 +26,8 @@ impl Ledger {
         let (named, channel) = (&request.version, &current.channel);
         let is_return = self.as_return(current).or(self.rollback_of_attempt(current)).is_some();
         let baseline = current.rollout.as_ref().map(|one| &one.from.version);
-        let outcome = match &now.change {
+        let change = now.change.clone().or_else(|| self.withdrawal(current, history));
+        let outcome = match change {
             // A person's rollout continues, and its baseline is still live.
             None if is_return && baseline == Some(named) => {
                 let message = format!("this spec does not stop a person's rollout of {live}");
@@ -62,6 +63,23 @@ impl Ledger {
         Report { message, ..plain }
     }
 
+    /// Returns the channel's latest change, if it withdrew the rollout of the spec that the current one has replaced.
+    /// A bridge may write that before it handles the current spec, which then finds nothing to undo.
+    fn withdrawal(&self, current: &Channel, history: &[Step]) -> Option<Effect> {
+        let step = latest_change(current, history).filter(|step| step.writer == WRITER)?;
+        let Reason { cause: Cause::Withdrawn(version), origin } = Reason::decode(&step.reason)?
+        else {
+            return None;
+        };
+        let last = self.specs.get(1).filter(|last| last.requested() == Some(version))?;
+        let mut left = self.specs[1..].iter().take_while(|one| one.repeats(last));
+        left.any(|one| one.generation == origin.generation).then(|| Effect {
+            kind: Kind::Rollback,
+            before: Some(version.to_owned()),
+            replaced: false,
+        })
+    }
+
     /// Returns a sentence if the override hides a version that was named after it was set.
     pub fn hidden_version(&self) -> Option<String> {
         let pin = self.specs.first()?.pin.as_ref()?;
@@ -85,6 +103,7 @@ impl Ledger {
             // Guards hold other specs too, but those are no rollbacks.
             let is_idle = !now.went_live
                 && named != desired
+                && self.withdrawal(current, history).is_none()
                 && self.decide(current, history).is_ok_and(|(action, is_return)| {
                     action == Action::Stay && (is_return || now.helm_rollback)
                 });

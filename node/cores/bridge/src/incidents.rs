@@ -381,6 +381,33 @@ fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
 }
 
 #[test]
+fn a_return_reports_a_withdrawal_that_has_overtaken_it() {
+    let (mut incident, mut ledger) = (Incident::after([1]), Ledger::default());
+    ledger.record(&request("9.0.0", 2), "h/p", Some(2), None);
+    ledger.record(&staged(3), "h/p", Some(3), None);
+    incident.apply(&staged(3), 3);
+    let (change, author) = incident.withdrawal(&site(), Some(("h/p", "9.0.0"))).unwrap();
+    incident.write(&change, &author);
+    let (current, history) = (incident.current(), &incident.history[..]);
+    let mut fleet = Status { members: Vec::new(), ..status("") };
+    let node = &mut fleet.channels[0];
+    (node.generation, node.active_generation) = (current.generation, current.generation);
+    node.active_digest = Some(version(1).digest);
+    // The second rollback returns to the withdrawn version.
+    for (generation, major, revision, text) in
+        [(4, 9, 2, "have left 3.0.0 and are back on 1.0.0"), (5, 3, 3, "moved nothing")]
+    {
+        let back = request(&version(major).version, generation);
+        ledger.record(&back, "h/p", Some(revision), None);
+        ledger.learn(&back.origin, &current, history);
+        let plain = report((&current, &[]), &fleet, &back.version);
+        let message = ledger.explain(plain, &back, (&current, history), &fleet).message;
+        assert!(message.contains(text), "{message}");
+        assert_eq!(ledger.warning(&current, history, 0).is_some(), text == "moved nothing");
+    }
+}
+
+#[test]
 fn each_change_has_one_kind() {
     use cairn_gossip::directive::Kind::{AutomaticRollback, Continuation, Release, Rollback};
     let mut incident = Incident::after([1, 2, 3, 2]);
