@@ -63,8 +63,9 @@ pub(crate) struct Statuses {
     preferred: Option<NodeId>,
     /// Number of batches that this node has broadcast.
     batch_count: u64,
-    /// The boot and sequence number of the last batch from each other aggregator.
-    last_batches: BTreeMap<NodeId, (u64, u64)>,
+    /// The number of the last batch from each other aggregator. Its boots count apart, because one from a restored
+    /// disk sorts below its predecessors.
+    last_batches: BTreeMap<Peer, u64>,
     /// Boot ids with an outstanding request, and the time of that request.
     requested: BTreeMap<u32, Time>,
     /// Limits the version lists that an overloaded node sends.

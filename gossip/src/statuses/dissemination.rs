@@ -18,7 +18,7 @@ use crate::wire::frame::Body;
 
 /// Maximum size of the records and deltas in a message. A single entry may exceed it.
 const UPDATES_BYTES_MAX: usize = 40 * 1024;
-/// Maximum number of aggregators whose last batch is tracked. Several exist only briefly, during a handover.
+/// Maximum number of aggregators' boots whose last batch is tracked. Several send only briefly, during a handover.
 const AGGREGATORS_MAX: usize = 16;
 
 impl Statuses {
@@ -108,16 +108,16 @@ impl Statuses {
         alive: &BTreeMap<NodeId, Member>,
         fx: &mut Effects<'_>,
     ) {
-        let (node, version) = (aggregator.node, (aggregator.boot, number));
+        let node = aggregator.node;
         if node == self.own_peer.node
-            || self.last_batches.get(&node).is_some_and(|last| *last >= version)
+            || self.last_batches.get(&aggregator).is_some_and(|last| *last >= number)
         {
             return self.trees.on_duplicate(node, peer);
         }
         if self.last_batches.len() >= AGGREGATORS_MAX {
             self.last_batches.clear();
         }
-        self.last_batches.insert(node, version);
+        self.last_batches.insert(aggregator, number);
         self.trees.on_first_delivery(node, peer);
         let batch = Body::PackedStatusBatch { aggregator, number, packed: (&updates).into() };
         self.relay(node, &batch, Some(peer), to, fx);

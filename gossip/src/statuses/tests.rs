@@ -84,6 +84,21 @@ fn updates_are_batched_and_sent_as_deltas() {
 }
 
 #[test]
+fn batches_of_an_aggregator_from_a_restored_disk_are_no_duplicates() {
+    let (mut env, all) = (TestEnv::new(), alive(&[0, 2]));
+    let mut statuses = Statuses::new(peer(1), false);
+    set_members(&mut statuses, &all, Time::ZERO);
+    // Each batch has a newer record of node 2, so that a duplicate shows.
+    for (seq, (boot, number, expected)) in (1..).zip([(5, 9, 1), (3, 1, 2), (5, 9, 2), (3, 2, 4)]) {
+        let full = vec![NodeStatus { seq, ..status(2) }];
+        let updates = crate::wire::changes::StatusUpdates { full, changes: Vec::new() };
+        let batch = (Peer { boot, ..peer(0) }, number, updates);
+        statuses.on_batch(peer(2), batch, &[], &all, &mut env.fx(Time::ZERO));
+        assert_eq!(statuses.get(&peer(2).node).unwrap().seq, expected);
+    }
+}
+
+#[test]
 fn requested_record_is_forwarded_to_aggregator() {
     let (mut env, all) = (TestEnv::new(), alive(&[0, 2, 3]));
     let mut statuses = Statuses::new(peer(1), false);
