@@ -138,10 +138,7 @@ impl Monitor {
             self.slots.iter_mut().for_each(|slot| slot.stay_on_baseline(target, began));
         }
         self.share_records();
-        let exits = self.slots.iter_mut().map(|slot| std::mem::take(&mut slot.outage_exits)).sum();
-        if let Some(version) = version.filter(|_| delta != Tally::default() || exits > 0) {
-            self.history.add(version, delta, Tally { exits, ..Tally::default() });
-        }
+        self.update_history(version, delta);
         self.longest_run = liveness.servers.iter().map(|one| one.age).max().max(self.longest_run);
         if let Some(ended) = liveness.servers.iter().rfind(|one| one.state == ServerState::Ended) {
             self.last_ended = Some(ended.name.clone());
@@ -185,6 +182,16 @@ impl Monitor {
             let Some(version) = step.and(version) else { continue };
             slot.begin_step(lengths.get(&slot.server.name).copied(), now);
             slot.resume_attempt(version);
+        }
+        // An outage that ends with the change of version is in the record of the replaced one.
+        self.update_history(previous, Tally::default());
+    }
+
+    /// Adds to the record of `version`, and removes from it the exits of the outages that have just ended.
+    fn update_history(&mut self, version: Option<Digest>, delta: Tally) {
+        let exits = self.slots.iter_mut().map(|slot| std::mem::take(&mut slot.outage_exits)).sum();
+        if let Some(version) = version.filter(|_| delta != Tally::default() || exits > 0) {
+            self.history.add(version, delta, Tally { exits, ..Tally::default() });
         }
     }
 

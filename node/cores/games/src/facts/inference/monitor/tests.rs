@@ -159,6 +159,18 @@ fn a_crash_loop_is_reported_until_it_ends_and_is_no_part_of_the_baseline() {
 }
 
 #[test]
+fn an_outage_that_ends_with_the_version_leaves_the_record_of_that_version() {
+    let mut node = Node::with(&["game"]);
+    node.end(0, ServerState::Ended);
+    node.run_and_end("game", 3);
+    node.start("game");
+    node.run(20);
+    assert_eq!((node.has_problem(), node.monitor.history.of(OLD).exits), (false, 2));
+    node.serve(NEW);
+    assert_eq!(node.monitor.history.of(OLD).exits, 0);
+}
+
+#[test]
 fn a_game_that_never_starts_is_a_crash_loop_and_terminated_matches_are_not() {
     for (seconds, expected) in [(1, true), (20, false)] {
         let mut node = Node::with(&[]);
