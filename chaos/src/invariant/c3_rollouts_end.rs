@@ -12,7 +12,9 @@ use cairn_gossip::{Directive, Rollout, Step, Time};
 use cairn_types::blocker::BlockerKind;
 
 use super::Violation;
-use crate::timeline::{EtcdHealth, NodeState, Snapshot, StatusCheck, Timeline, before};
+use crate::timeline::{
+    EtcdHealth, JOIN_LATENCY, NodeState, Snapshot, StatusCheck, Timeline, before,
+};
 
 /// Maximum delay before an agent starts timing a step: its idle poll period.
 const POLL_LATENCY: Duration = Duration::from_secs(1);
@@ -21,6 +23,8 @@ const POLL_LATENCY: Duration = Duration::from_secs(1);
 const LEADER_LATENCY: Duration = Duration::from_secs(15);
 /// The time for which a silent canary holds its step.
 const SILENCE: Duration = Duration::from_secs(120);
+/// The time after a node has joined in which the leader may wait for the next to become a canary.
+const TURNOVER: Duration = Duration::from_secs(60);
 
 /// Adds a violation for every status check that finds a rollout overdue.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
@@ -83,10 +87,10 @@ fn is_unreported(
 fn has_lost_canary(timeline: &Timeline, at: Time, directive: &Directive) -> bool {
     let Some(now) = timeline.at(at) else { return false };
     let is_lost = |node: &NodeState| {
-        let is_canary =
-            running_rollout(node, &directive.channel).is_some_and(|(known, rollout)| {
-                known.target == directive.target && node.is_canary(&known.channel, rollout)
-            });
+        // The rollout may have been paused then.
+        let known = node.directive(&directive.channel).filter(|one| one.target == directive.target);
+        let rollout = known.and_then(|known| known.rollout.as_ref());
+        let is_canary = rollout.is_some_and(|rollout| node.is_canary(&directive.channel, rollout));
         is_canary && now.nodes.iter().all(|live| live.id != node.id)
     };
     let crashes = timeline.crashes.iter().filter(|crash| **crash <= at);
@@ -95,11 +99,21 @@ fn has_lost_canary(timeline: &Timeline, at: Time, directive: &Directive) -> bool
     fleets.any(|fleet| fleet.nodes.iter().any(|node| is_lost(node)))
 }
 
+/// Whether a node has joined the running fleet between `from` and `at`.
+fn has_turnover(timeline: &Timeline, from: Time, at: Time) -> bool {
+    let has_joined = |pair: &[Snapshot]| {
+        let [earlier, later] = pair else { return false };
+        let period = (before(earlier.at, JOIN_LATENCY), at);
+        let has_run = |node: &NodeState| timeline.always(node.process, period, |_, _| true);
+        later.nodes.iter().any(|node| earlier.node(node.process).is_none())
+            && earlier.nodes.iter().any(|node| node.is_controller && has_run(node))
+    };
+    timeline.during(from, at).windows(2).any(has_joined)
+}
+
 /// Whether a leader could have advanced the step or replaced its canaries, and has written nothing.
 fn is_stuck(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Rollout) -> bool {
-    let hold = if has_lost_canary(timeline, at, directive) { SILENCE } else { Duration::ZERO };
-    let (channel, from) =
-        (&directive.channel, before(at, millis(rollout.bake_ms) + LEADER_LATENCY + hold));
+    let channel = &directive.channel;
     let has_percentage = rollout
         .steps
         .iter()
@@ -111,6 +125,16 @@ fn is_stuck(timeline: &Timeline, at: Time, directive: &Directive, rollout: &Roll
             .iter()
             .any(|failure| failure.node == node.id && failure.directive.target == directive.target)
     };
+    let mut hold = millis(rollout.bake_ms) + LEADER_LATENCY;
+    let mut nodes = timeline.at(at).into_iter().flat_map(|fleet| &fleet.nodes);
+    let has_canary = nodes.any(|node| node.is_canary(channel, rollout) && !has_failed(node));
+    if !has_canary && has_turnover(timeline, before(at, TURNOVER + hold), at) {
+        hold += TURNOVER;
+    }
+    if has_lost_canary(timeline, at, directive) {
+        hold += SILENCE;
+    }
+    let from = before(at, hold);
     let can_be_canary = |node: &NodeState| match node.is_canary(channel, rollout) {
         true => !has_failed(node),
         false => has_percentage && node.is_eligible(channel),

@@ -21,7 +21,7 @@ use super::gates::{self, canaries, servers, uptime, withdrawal};
 use super::replacement::Vacancies;
 use super::verdict::{Verdict, Wait};
 use crate::fleet::Member;
-use crate::timing::{DETECTION_TIME, TURNOVER_PERIOD};
+use crate::timing::{DETECTION_TIME, FLEET_WAIT, TURNOVER_PERIOD};
 
 /// One running rollout, as of the last observation.
 #[derive(Debug)]
@@ -203,7 +203,11 @@ impl RolloutState {
 
     fn plan_replacement(&mut self, inputs: Inputs<'_>) {
         let Inputs { directive, rollout, view, .. } = inputs;
-        let is_recent = |one: &&Member| view.now.since(one.known_since) < TURNOVER_PERIOD;
+        // The hosts that this node has met at its start are not new. Sidecars always are.
+        let is_recent = |one: &&Member| {
+            let age = view.now.since(one.known_since);
+            age < TURNOVER_PERIOD && (one.is_ephemeral || age + FLEET_WAIT < view.since_start)
+        };
         let recent = view.fleet.all().filter(is_recent).filter_map(|one| one.report.as_deref());
         let vacancies = Vacancies {
             canaries_peak: self.step.canaries_peak,
