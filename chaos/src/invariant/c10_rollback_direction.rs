@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use cairn_control::command::BRIDGE;
-use cairn_control::startup::FLEET_WAIT;
+use cairn_control::startup::{FLEET_WAIT, PEER_WAIT};
 use cairn_gossip::{Directive, Time};
 use cairn_merkle::Digest;
 use cairn_types::exit::Exit;
@@ -208,8 +208,9 @@ fn could_write(
             && (one.agent, one.must_fetch) == (node.process, true)
             && (one.started..one.ended.plus(DETECTION_LATENCY)).contains(&at)
     });
-    // A new controller's record may come from a backup, so its bridge waits for a sync with the fleet.
-    let mut past = timeline.during(Time::ZERO, before(from, FLEET_WAIT)).iter();
+    // A new controller's record may come from a backup, so its bridge waits for a sync with the fleet. That wait
+    // begins when it reads etcd, which it does after the wait for a first peer.
+    let mut past = timeline.during(Time::ZERO, before(from, PEER_WAIT + FLEET_WAIT)).iter();
     node.has_bridge
         && past.any(|fleet| fleet.node(node.process).is_some_and(|then| then.reaches_etcd))
         && !awaits_content

@@ -61,7 +61,9 @@ fn unreported_loss(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
             blocker.kind == BlockerKind::ContentMissing
                 && blocker.channel.as_deref() == Some(channel)
         });
+        // The end of a partition brings new sources, so the search begins again.
         let is_due = (agent.is_controller || state.is_served)
+            && timeline.is_network_steady(from, check.at)
             && timeline.content_losses.iter().any(|gone| {
                 gone.digest == target.digest
                     && gone.from <= from

@@ -156,9 +156,11 @@ impl Cluster {
         let is_retained = (current.stable_versions().any(|version| version == target)
             || (is_on_line && progress.is_some_and(|progress| progress.complete)))
             && holders.any(|holder| self.is_on_disk(holder, &target.digest));
-        // Only an operator may release a version again that was itself rolled back.
-        let is_forbidden = request.holder.role() == Role::Bridge
-            && current.quarantined.iter().any(|one| one.version == *target);
+        // Only an operator may release a version again that was itself rolled back, and only at a node that has it:
+        // agents do not fetch such versions.
+        let is_forbidden = current.quarantined.iter().any(|one| one.version == *target)
+            && (request.holder.role() == Role::Bridge
+                || !self.is_controller(slot) && !self.is_on_disk(slot, &target.digest));
         let is_served = self.processes[self.slots()]
             .iter()
             .flatten()
