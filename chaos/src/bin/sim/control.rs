@@ -135,7 +135,7 @@ fn replay_flags(options: &Options) -> String {
 fn detect_defects(config: &Config) -> bool {
     let mut all_found = true;
     for defect in BUGS.iter().filter(|defect| !config.has_games || defect.needs_games()) {
-        let mut reports = (defect.seed..DEFECT_SEEDS_MAX)
+        let mut reports = (defect.seed..defect.seed + DEFECT_SEEDS_MAX)
             .map(|seed| control::run_with_defect(seed, defect, config));
         let found = match reports.find(|report| !report.violations.is_empty()) {
             None => Err("NOT FOUND".to_owned()),

@@ -114,7 +114,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
-        2,
+        13,
         "an unkill ends kills that it never saw",
     ),
     defect(
@@ -352,7 +352,7 @@ pub const BUGS: [SeededDefect; 45] = [
         Bug::BelieveVerdicts,
         "believe-verdicts",
         "C9",
-        80,
+        142,
         "a host that returns from isolation is believed that the others are down",
     ),
     defect(
