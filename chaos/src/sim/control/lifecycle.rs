@@ -155,9 +155,9 @@ impl Cluster {
         let started = node.clock(now);
         let mut control = Control::new(profile, kills, started);
         control.load_runs(&machine.runs);
-        machine.host_list.iter().for_each(|hosts| control.load_census(hosts, started));
+        machine.host_list.iter().for_each(|hosts| control.load_census(hosts, false, started));
         if role == NodeRole::Embedded && machine.host_list.is_none() {
-            control.load_census(&[], started);
+            control.load_census(&[], false, started);
         }
         let verifier = Verifier::new(keys.clone());
         let (verify, sign) = (Box::new(verifier.clone()), Box::new(Signer(node.disk.key)));

@@ -1,10 +1,11 @@
 //! The faults that destroy stored state: every disk at once, the controllers' disks, or etcd's data.
 //!
-//! A disk, etcd or its backup always has the fleet's id. If all were lost together, a new fleet would begin.
+//! A running node, etcd or its backup always has the fleet's id and a channel. Otherwise a new fleet would begin.
 
 use std::time::Duration;
 
 use cairn_control::archive::census;
+use cairn_core::Agent;
 
 use super::cluster::{Cluster, Event};
 use super::etcd::Data;
@@ -86,7 +87,11 @@ impl Cluster {
 
     /// Replaces etcd's data with older data, or with none.
     pub(super) fn lose_etcd(&mut self, data: Data) -> Option<()> {
-        let is_member = |slot: &&usize| self.world.nodes[**slot].disk.fleet.is_some();
+        let is_member = |slot: &&usize| {
+            let node = &self.world.nodes[**slot];
+            let has_channel = |agent: &Agent| agent.replica().channels().next().is_some();
+            node.disk.fleet.is_some() && node.agent.as_ref().is_some_and(has_channel)
+        };
         // The first controller to reach an empty prefix claims it, and that could be a foreign one.
         (self.running().iter().filter(is_member).count() > 1 && !self.has_foreign_host())
             .then_some(())?;

@@ -49,15 +49,18 @@ impl Script {
         let mut cluster = Cluster::vacant(seed, &config, faults::environment(&mut rng), rng);
         cluster.world.config.bug = bug;
         (cluster.budget_bytes, cluster.newest_max) = (u64::MAX, 16);
-        for slot in 0..controllers_count + agents_count {
-            let machine = cluster.dedicated_machine(CHANNEL, slot < controllers_count);
-            cluster.machines[slot] = Some(machine);
-            cluster.start_on_new_disk(slot);
-        }
-        cluster.check_status();
         let mut script = Script(cluster);
+        for slot in 0..controllers_count + agents_count {
+            script.add_host(slot, slot < controllers_count);
+        }
+        script.0.check_status();
         script.wait(Duration::from_secs(5));
         script
+    }
+
+    fn add_host(&mut self, slot: usize, is_controller: bool) {
+        self.0.machines[slot] = Some(self.0.dedicated_machine(CHANNEL, is_controller));
+        self.0.start_on_new_disk(slot);
     }
 
     pub(super) fn wait(&mut self, duration: Duration) {
@@ -162,6 +165,43 @@ fn a_rollback_that_is_retried_after_many_changes_goes_back_once() {
         let retry = script.await_exit(|cluster| cluster.run_command(0, request(ROLLBACK), series));
         assert_eq!(retry, Exit::Ok);
         assert!(script.0.serves(&good));
+    });
+}
+
+/// C1. The backup is from the moment of the first release, and the hosts have joined since the last periodic pass.
+#[test]
+fn controllers_from_an_early_backup_wait_for_their_hosts() {
+    check(1, 0, |script| {
+        script.wait(Duration::from_secs(1));
+        (1..3).for_each(|slot| script.add_host(slot, false));
+        script.wait(Duration::from_secs(2));
+        let target = script.0.versions.build(CHANNEL, None, &mut script.0.rng);
+        script.0.submit(0, request(Intent::Release { target, strategy: None, watch: false }));
+        script.until(|cluster| !cluster.observer.timeline.writes.is_empty());
+        script.0.back_up();
+        script.wait(Duration::from_secs(30));
+        script.0.rebuild_controllers().unwrap();
+    });
+}
+
+/// C3.
+#[test]
+fn a_restarted_leader_replaces_a_canary_without_waiting_for_new_hosts() {
+    check(1, 6, |script| {
+        script.release();
+        let target = script.0.versions.build(CHANNEL, None, &mut script.0.rng);
+        let strategy = plan::strategy(vec![Step::BasisPoints(2_000)], Duration::from_secs(10)).ok();
+        let rollout = Intent::Release { target: target.clone(), strategy, watch: false };
+        assert_eq!(script.run(0, rollout), Exit::Ok);
+        script.0.leave(0, true);
+        let is_canary = |slot: &usize| {
+            script.0.processes[*slot].as_ref().unwrap().truth.serves(CHANNEL, &target.digest)
+        };
+        for canary in Vec::from_iter((1..7).filter(is_canary)) {
+            script.0.leave(canary, false);
+        }
+        script.wait(Duration::from_secs(50));
+        assert!(script.0.serves(&target));
     });
 }
 

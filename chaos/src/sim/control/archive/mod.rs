@@ -157,8 +157,10 @@ impl Cluster {
         let Some(process) = self.processes[slot].as_mut() else { return Ok(()) };
         if !std::mem::replace(&mut process.archiver.has_host_list, true) {
             let stored = self.etcd.get(census::KEY.to_owned()).filter(|_| reason.is_none());
-            let now = self.world.nodes[slot].clock(self.world.now);
-            process.control.load_census(&stored.unwrap_or_default().1, now);
+            let node = &self.world.nodes[slot];
+            let has_joined = !has_release && node.disk.fleet.is_some();
+            let now = node.clock(self.world.now);
+            process.control.load_census(&stored.unwrap_or_default().1, has_joined, now);
         }
         if reason.is_some() {
             process.watch.iter_mut().for_each(|watch| *watch = Watch::default());

@@ -28,11 +28,14 @@ pub(super) struct CachedCensus {
 }
 
 impl Control {
-    /// Loads the census from disk or from the archive. An empty `value` means that no census exists.
-    pub fn load_census(&mut self, value: &[u8], now: Time) {
+    /// Loads the census from disk or from the archive. An empty `value` means that no census exists. `has_joined`
+    /// means that the archive or a peer has given this node a fleet id, so the fleet is not new.
+    pub fn load_census(&mut self, value: &[u8], has_joined: bool, now: Time) {
         let value = if self.profile.defects.members_forgotten.is_on() { &[] } else { value };
-        self.startup.discovery.may_be_lost =
-            self.profile.start == Start::Rebuilt && value.is_empty();
+        let start = self.profile.start;
+        let is_replacement = start == Start::Rebuilt || start == Start::Blank && has_joined;
+        self.startup.discovery.may_be_lost = is_replacement && value.is_empty();
+        self.startup.recovery.has_joined |= has_joined;
         let census = Census::decode(value);
         if self.startup.load_census(census.clone(), now) {
             self.stopped.load(census);

@@ -54,7 +54,11 @@ impl Control {
         let replica = core.replica();
         self.observe_durability(replica, host, now);
         self.update_census(replica, now);
-        let cached = self.census.as_ref().filter(|_| self.election.is_archiver());
+        // An empty census from before the first release would tell a restored controller that there are no hosts.
+        let has_release = replica.channels().next().is_some();
+        let cached = self.census.as_ref().filter(|cached| {
+            self.election.is_archiver() && (has_release || !cached.census.is_empty())
+        });
         Snapshot {
             census: cached.map(|cached| cached.census.encode()),
             notices: durability::notices_to_archive(replica, host.key_list()),

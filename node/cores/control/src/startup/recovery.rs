@@ -43,7 +43,7 @@ pub enum Start {
 pub(crate) enum Records {
     /// No local records, and no response from the coordinator yet. Also used for every agent.
     Unknown,
-    /// No records locally or in the coordinator: the fleet is new.
+    /// No records locally or in the coordinator, as in a new fleet.
     Absent,
     Present,
 }
@@ -52,6 +52,8 @@ pub(crate) enum Records {
 #[derive(Debug)]
 pub(crate) struct Recovery {
     start: Start,
+    /// Whether the fleet had an id before this node read the coordinator, so that it is not new.
+    pub(crate) has_joined: bool,
     /// The floor derived from the wall clock at process start.
     clock_floor: Option<u64>,
     presumed: u64,
@@ -68,6 +70,7 @@ impl Recovery {
         };
         Recovery {
             start,
+            has_joined: false,
             clock_floor: None,
             presumed: 0,
             has_presumed: false,
@@ -105,8 +108,8 @@ impl Recovery {
         match if self.start == Start::Rebuilt { Records::Present } else { records } {
             _ if self.is_settled() => {}
             Records::Unknown => {}
-            Records::Absent => self.settle(0),
-            Records::Present => {
+            Records::Absent if !self.has_joined => self.settle(0),
+            Records::Absent | Records::Present => {
                 self.presumed = self.presumed.max(self.clock_floor.unwrap_or(FLOOR_MIN));
                 self.has_presumed = true;
             }
@@ -190,6 +193,13 @@ mod tests {
         exchange(&mut node, &[], Records::Absent, false);
         exchange(&mut node, &[], Records::Absent, true);
         assert_eq!(node.take_unsaved(), Some(FLOOR_MIN + 10));
+    }
+
+    #[test]
+    fn an_emptied_coordinator_makes_no_survivor_of_a_controller_that_has_the_fleet_id() {
+        let mut node = Recovery { has_joined: true, ..started(Start::Blank, 1) };
+        exchange(&mut node, &[], Records::Absent, false);
+        assert_eq!(node.report(), Floor::Presumed(FLOOR_MIN + 10));
     }
 
     #[test]

@@ -152,7 +152,9 @@ impl EventLoop {
                 self.receipts.push((notice, reply));
                 self.answer_receipts();
             }
-            Request::Census(value) => control.load_census(&value, now),
+            Request::Census { value, has_release } => {
+                control.load_census(&value, !has_release && io.peers.fleet().is_some(), now);
+            }
             Request::ArchiveResult(event) => control.on_storage_event(event),
             Request::ContentLost(digest) => fx.input(Input::ContentLost { digest }),
             Request::Copies { digest, reply } => {

@@ -374,7 +374,7 @@ pub(in crate::agent) fn launch(
         event_loop.control = control;
         event_loop.io.peers.links().listen(listener);
         if let Some(census) = census.filter(|_| role != NodeRole::Agent) {
-            event_loop.control.load_census(&census, clock.now());
+            event_loop.control.load_census(&census, false, clock.now());
         }
         if !event_loop.control.load_runs(&runs) {
             tracing::warn!(

@@ -134,7 +134,11 @@ pub(crate) enum Request {
     },
     ArchiveResult(durability::Event),
     /// The saved list of the fleet's hosts; empty if the archive has none.
-    Census(bytes::Bytes),
+    Census {
+        value: bytes::Bytes,
+        /// Whether this node may have created the fleet's id just now.
+        has_release: bool,
+    },
     /// An envelope or a fragment is missing from the disk.
     ContentLost(Digest),
     /// Returns the controllers that store a durable version, or else the number of queries sent to them.

@@ -9,7 +9,11 @@ use crate::agent::interface::event::Request;
 
 impl Archiver {
     /// Passes the stored census to the control plane, once. An unusable prefix yields an empty census.
-    pub(super) async fn load_census(&self, is_usable: bool) -> Result<(), ArchiveError> {
+    pub(super) async fn load_census(
+        &self,
+        is_usable: bool,
+        has_release: bool,
+    ) -> Result<(), ArchiveError> {
         if self.work().is_census_loaded {
             return Ok(());
         }
@@ -18,7 +22,7 @@ impl Archiver {
             Err(error @ CoordinatorError::Unreachable { .. }) => return Err(error.into()),
             stored => stored.ok().flatten().unwrap_or_default(),
         };
-        self.send(Request::Census(value)).await?;
+        self.send(Request::Census { value, has_release }).await?;
         self.work().is_census_loaded = true;
         Ok(())
     }

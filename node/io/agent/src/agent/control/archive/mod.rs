@@ -194,11 +194,11 @@ impl Archiver {
         let claimed = self.claim(has_release).await;
         match &claimed {
             Err(ArchiveError::Foreign(foreign)) => {
-                self.load_census(false).await?;
+                self.load_census(false, has_release).await?;
                 self.send(Request::ForeignCoordinator(Some(foreign.to_string()))).await?
             }
             Ok(_) | Err(ArchiveError::Coordinator(CoordinatorError::Refused { .. })) => {
-                self.load_census(claimed.is_ok()).await?;
+                self.load_census(claimed.is_ok(), has_release).await?;
                 self.send(Request::ForeignCoordinator(None)).await?
             }
             Err(_) => {}
