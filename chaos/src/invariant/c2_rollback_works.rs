@@ -37,7 +37,7 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     }
 }
 
-/// Whether the fleet was stable, etcd was writable if needed, and the channel had its game hosts and no
+/// Whether the fleet was stable, etcd kept its data and was writable if needed, and the channel had its game hosts and no
 /// concurrent change.
 fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> bool {
     // The agent may not have received a change that is more recent.
@@ -51,6 +51,7 @@ fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> 
         _ => None,
     };
     let own = timeline.writes.iter().find(|write| write.writer == Writer::Command(command.number));
+    let has_loss = timeline.losses.iter().any(|loss| (command.started..=to).contains(&loss.at));
     let is_raced = timeline.writes.iter().any(|write| {
         let is_earlier = own.is_none_or(|own| write.at < own.at);
         write.directive.channel == command.channel
@@ -63,5 +64,9 @@ fn is_unhindered(timeline: &Timeline, command: &Command, rollback: Rollback) -> 
     let has_game_host = timeline
         .at(to)
         .is_some_and(|fleet| fleet.nodes.iter().any(|node| node.is_eligible(command.channel)));
-    is_ready && !is_raced && (has_game_host || !has_lost_hosts) && timeline.is_stable(from, to)
+    is_ready
+        && !is_raced
+        && !has_loss
+        && (has_game_host || !has_lost_hosts)
+        && timeline.is_stable(from, to)
 }

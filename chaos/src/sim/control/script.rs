@@ -10,7 +10,7 @@ use cairn_control::host::disk::Pace;
 use cairn_gossip::{BundleRef, Step};
 use cairn_types::exit::Exit;
 
-use super::client::{Intent, Request};
+use super::client::{Intent, RULES, Request};
 use super::cluster::{Cluster, SETTLE_PERIOD};
 use super::keys::Holder;
 use super::large::ROLLBACK;
@@ -168,19 +168,25 @@ fn a_rollback_that_is_retried_after_many_changes_goes_back_once() {
     });
 }
 
-/// C1. The backup is from the moment of the first release, and the hosts have joined since the last periodic pass.
+/// C1. The backup is from the moment of the first release, before any host had joined.
 #[test]
 fn controllers_from_an_early_backup_wait_for_their_hosts() {
     check(1, 0, |script| {
-        script.wait(Duration::from_secs(1));
-        (1..3).for_each(|slot| script.add_host(slot, false));
-        script.wait(Duration::from_secs(2));
+        script.wait(Duration::from_secs(5));
         let target = script.0.versions.build(CHANNEL, None, &mut script.0.rng);
         script.0.submit(0, request(Intent::Release { target, strategy: None, watch: false }));
         script.until(|cluster| !cluster.observer.timeline.writes.is_empty());
         script.0.back_up();
+        (1..3).for_each(|slot| script.add_host(slot, false));
         script.wait(Duration::from_secs(30));
         script.0.rebuild_controllers().unwrap();
+        script.wait(Duration::from_secs(2));
+        let kill = Intent::Kill { rule: RULES[0], lasts_ms: None };
+        assert_eq!(script.run(script.0.controllers()[0], kill), Exit::Ok);
+        let is_killed = |slot: usize| {
+            script.0.processes[slot].as_ref().unwrap().truth.disables(CHANNEL, RULES[0])
+        };
+        assert!(is_killed(1) && is_killed(2));
     });
 }
 
