@@ -274,6 +274,17 @@ impl Disk {
     /// Stores a bundle's files at once and durably, as adding one locally does.
     pub(crate) fn add_bundle(&mut self, added: &bundle::Bundle) {
         let digest = added.head.bundle.digest;
+        // An agent queues this write, so no earlier removal comes after it.
+        for (_, changes) in &mut self.in_flight {
+            changes.retain_mut(|change| {
+                use cairn_gossip::Write::RemoveBundle;
+                let Change::Replica(RemoveBundle { digest: removed, blobs }) = change else {
+                    return true;
+                };
+                blobs.retain(|blob| added.blobs.iter().all(|(kept, _)| kept.digest != *blob));
+                *removed != digest
+            });
+        }
         self.envelopes.insert(digest, added.envelope.clone());
         for (blob, bytes) in &added.blobs {
             self.blobs.insert(blob.digest, bytes.clone());
