@@ -32,15 +32,17 @@ impl Control {
     /// means that the archive or a peer has given this node a fleet id, so the fleet is not new.
     pub fn load_census(&mut self, value: &[u8], has_joined: bool, now: Time) {
         let value = if self.profile.defects.members_forgotten.is_on() { &[] } else { value };
-        let start = self.profile.start;
-        let is_replacement = start == Start::Rebuilt || start == Start::Blank && has_joined;
-        self.startup.discovery.may_be_lost = is_replacement && value.is_empty();
+        self.startup.discovery.may_be_lost =
+            self.profile.start == Start::Rebuilt && value.is_empty();
         self.startup.recovery.has_joined |= has_joined;
         let census = Census::decode(value);
         if self.startup.load_census(census.clone(), now) {
             self.stopped.load(census);
             self.next_poll = now;
         }
+        // Releases before 0.6 stored no census, so this wait ends even if no host appears.
+        self.startup.discovery.may_be_lost |=
+            self.profile.start == Start::Blank && has_joined && value.is_empty();
     }
 
     /// Returns whether the waits of this node's [start-up](crate::startup) have ended.
