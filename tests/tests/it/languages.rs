@@ -108,9 +108,13 @@ fn program(variable: &str, name: &str, package: &str) -> Result<PathBuf> {
 
 /// Creates the starter rule set that the manual uses.
 fn starter_rules(folder: &Path) -> Result<PathBuf> {
-    Cli::new(BINARY).dir(folder).ok("init my-game");
     // The manual's programs use the clock, and print other numbers during the rush hour.
-    let hour = (std::time::UNIX_EPOCH.elapsed()?.as_secs() / 3_600 + 12) % 24;
+    starter_rules_at(folder, (std::time::UNIX_EPOCH.elapsed()?.as_secs() / 3_600 + 12) % 24)
+}
+
+/// The starter rules, with the rush hour at `hour`.
+fn starter_rules_at(folder: &Path, hour: u64) -> Result<PathBuf> {
+    Cli::new(BINARY).dir(folder).ok("init my-game");
     let spawns = folder.join("my-game/spawns.rules.hcl");
     let text = std::fs::read_to_string(&spawns)?;
     std::fs::write(spawns, text.replace("\"0 20 * * *\"", &format!("\"0 {hour} * * *\"")))?;
@@ -314,7 +318,8 @@ fn node_doc_examples_work() -> Result<()> {
 #[test]
 #[ignore = "needs node and python3"]
 fn stock_clients_read_a_parameter_and_a_rule() -> Result<()> {
-    let project = Project::start(starter_rules)?;
+    // The clients ask for a fixed time in the morning.
+    let project = Project::start(|folder| starter_rules_at(folder, 20))?;
     let folder = tools("openfeature-node");
     // Node looks for packages beside the script.
     std::os::unix::fs::symlink(folder.join("node_modules"), project.path().join("node_modules"))?;

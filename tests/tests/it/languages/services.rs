@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use cairn_harness::http::{self, Endpoint};
-use cairn_harness::{Cli, Process, slot};
+use cairn_harness::{Cli, Process, TIMEOUT, slot};
 
 use super::go::go_command;
 use super::{Project, WORKSPACE, events, run, starter_rules};
@@ -54,7 +54,8 @@ pub(super) async fn roll_out(
     let (cluster, _services) = serving_fleet(project, service).await?;
     let steps =
         format!("--steps label=node-1,100% {flags} --progress-deadline 20s --on-stall rollback");
-    let cli = cluster.cli(0)?;
+    // Two bake times take nearly all of the default timeout.
+    let cli = cluster.cli(0)?.timeout(TIMEOUT * 2);
     cli.run(&format!("rollout 2.0.0 {steps} --reason test --watch")).await?.exits(code);
     cli.ok("history").await
 }
