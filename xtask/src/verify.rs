@@ -32,8 +32,6 @@ Parts (default: all):
 `cargo xtask check` names the parts that a change affects. Only a failure of lint stops the others.
 ";
 
-/// The test of `chaos/scoreboard.txt`, which runs in the part `sim` and in `nightly`.
-const SCOREBOARD: &str = "scoreboard_is_unchanged";
 /// Cases of each `proptest!` in `nightly`, in place of its own number.
 const PROPERTY_CASES: &str = "1024";
 /// Tests that start servers have no properties, so `nightly` would only repeat what CI ran.
@@ -269,7 +267,7 @@ pub(crate) fn long_tests() -> Result<(), String> {
     let mut properties = nextest::command(None)?;
     properties.env("PROPTEST_CASES", PROPERTY_CASES).args(["-E", WITHOUT_SERVERS]);
     let names = long.iter().map(|test| test.name.as_str());
-    let sweeps = Vec::from_iter(["--ignored", SCOREBOARD].into_iter().chain(names));
+    let sweeps = Vec::from_iter(["--ignored"].into_iter().chain(names));
     let mut runs = Vec::new();
     let results = std::thread::scope(|threads| {
         let background = threads.spawn(|| lower_priority().and_then(|()| simulation(&sweeps)));

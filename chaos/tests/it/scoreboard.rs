@@ -24,8 +24,36 @@ fn simulate(cases: &[Case]) -> Vec<Score> {
     scores.into_inner().unwrap().into_values().collect()
 }
 
+/// Returns the board of `cases`, and how it differs from the `expected` one.
+fn compare(cases: &[Case], expected: &str) -> (String, String) {
+    let mut actual = format!("{}\n", Score::HEADING);
+    let mut problems = String::new();
+    for (case, score) in cases.iter().zip(simulate(cases)) {
+        let before = expected.lines().find(|row| row.starts_with(&case.to_string()));
+        if before != Some(&score.to_string()) || !score.violations.is_empty() {
+            problems += &format!("- {}\n+ {score}\n", before.unwrap_or_default());
+            problems.extend(score.reasons.iter().map(|reason| format!("    {reason}\n")));
+            problems.extend(score.violations.iter().map(|found| format!("    violates {found}\n")));
+        }
+        actual += &format!("{score}\n");
+    }
+    (actual, problems)
+}
+
+/// Each case of a service has five consecutive rows, so the sample has every such case.
 #[test]
 #[ignore = "slow: hundreds of rollouts"]
+fn every_third_row_is_unchanged() {
+    let expected = std::fs::read_to_string(SNAPSHOT).unwrap();
+    let cases = Case::all();
+    let hint = "Run `scoreboard_is_unchanged` for the whole board.";
+    assert_eq!(expected.lines().skip(1).count(), cases.len(), "{hint}");
+    let (_, problems) = compare(&Vec::from_iter(cases.into_iter().step_by(3)), &expected);
+    assert!(problems.is_empty(), "\n{problems}{hint}");
+}
+
+#[test]
+#[ignore = "long: every row of the scoreboard"]
 fn scoreboard_is_unchanged() {
     let selected = std::env::var("CAIRN_SCOREBOARD_ROWS").unwrap_or_default();
     let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
@@ -36,17 +64,7 @@ fn scoreboard_is_unchanged() {
     assert!(!cases.is_empty(), "no row has `{selected}`");
 
     let expected = std::fs::read_to_string(SNAPSHOT).unwrap();
-    let mut actual = format!("{}\n", Score::HEADING);
-    let mut problems = String::new();
-    for (case, score) in cases.iter().zip(simulate(&cases)) {
-        let before = expected.lines().find(|row| row.starts_with(&case.to_string()));
-        if before != Some(&score.to_string()) || !score.violations.is_empty() {
-            problems += &format!("- {}\n+ {score}\n", before.unwrap_or_default());
-            problems.extend(score.reasons.iter().map(|reason| format!("    {reason}\n")));
-            problems.extend(score.violations.iter().map(|found| format!("    violates {found}\n")));
-        }
-        actual += &format!("{score}\n");
-    }
+    let (actual, mut problems) = compare(&cases, &expected);
     if selected.is_empty() && !actual.lines().eq(expected.lines()) {
         std::fs::write(ACTUAL, actual).unwrap();
         problems += &format!("If no row is worse, accept the changes: cp {ACTUAL} {SNAPSHOT}");
