@@ -264,7 +264,8 @@ impl Cluster {
 fn refusal_failure(refusal: Refusal) -> Failure {
     let exit = match refusal {
         Refusal::Conflict { .. } | Refusal::InUse { .. } => Exit::Conflict,
-        Refusal::Outdated { .. }
+        Refusal::Behind { .. }
+        | Refusal::Outdated { .. }
         | Refusal::NoContent { .. }
         | Refusal::RevokedPublisher { .. }
         | Refusal::UnknownGate { .. }

@@ -168,6 +168,30 @@ fn a_rollback_that_is_retried_after_many_changes_goes_back_once() {
     });
 }
 
+/// C10. The controller can never fetch the rollback that it has missed, because its signer is revoked.
+#[test]
+fn a_freeze_at_an_outdated_controller_does_not_undo_a_rollback() {
+    check(2, 2, |script| {
+        let [good, _] = [(); 2].map(|()| script.release());
+        script.0.world.network.side[1] = 1;
+        script.0.world.break_links_across();
+        script.wait(Duration::from_secs(30));
+        script.run(0, ROLLBACK);
+        script.0.keys.revoke(Holder::Admin, &[]);
+        script.0.observer.mark_revoked(script.0.world.now, &script.0.keys);
+        script.0.send_keys(0);
+        script.0.send_keys(1);
+        script.0.world.heal();
+        script.wait(Duration::from_secs(30));
+        assert_eq!(script.run(1, Intent::Freeze(true)), Exit::Usage);
+
+        let release = Intent::Release { target: good.clone(), strategy: None, watch: false };
+        assert_eq!(script.run(0, release), Exit::Ok);
+        assert_eq!(script.run(1, Intent::Freeze(true)), Exit::Ok);
+        assert!(script.0.serves(&good));
+    });
+}
+
 /// C1. The backup is from the moment of the first release, before any host had joined.
 #[test]
 fn controllers_from_an_early_backup_wait_for_their_hosts() {

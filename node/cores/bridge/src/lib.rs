@@ -25,7 +25,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 
-use cairn_control::command::{Change, Planner, breaking};
+use cairn_control::command::{Change, KEEP_VERSION, Planner, breaking};
 
 pub use self::approval::refusal;
 pub use self::attempt::Attempt;
@@ -38,9 +38,6 @@ pub use self::writer::{Stored, Update, Writer};
 
 /// The writer of a bridge's directives.
 pub const WRITER: &str = cairn_control::command::BRIDGE;
-/// The writers of the commands that keep the channel's version.
-const KEEP_VERSION: [&str; 5] =
-    ["cli freeze", "cli unfreeze", "cli pause", "cli resume", "cli promote"];
 
 /// One generation of a `RulesetRelease`.
 #[derive(Clone, Debug)]

@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use cairn_gossip::directive::{Cause, Reason};
 use cairn_types::channels::{Channel, Step};
 
-use super::{KEEP_VERSION, Origin, Request, WRITER};
-use cairn_control::command::{Author, Change};
+use super::{Origin, Request, WRITER};
+use cairn_control::command::{Author, Change, KEEP_VERSION};
 
 /// Maximum number of uids that a bridge tracks. The least recently seen is evicted first.
 const UIDS_MAX: usize = 1_024;

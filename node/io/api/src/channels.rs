@@ -259,6 +259,7 @@ fn to_problem(error: &ProposeError) -> Problem {
         ProposeError::NoContent(_) => (StatusCode::GONE, "content-missing"),
         ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
         ProposeError::Refused { .. }
+        | ProposeError::Behind(_)
         | ProposeError::Outdated(_)
         | ProposeError::RevokedPublisher(_)
         | ProposeError::UnknownGate(_)

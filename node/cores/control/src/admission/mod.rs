@@ -17,7 +17,7 @@ use cairn_types::suggest;
 use cairn_types::text::name_list;
 
 use self::approval::Signers;
-use crate::command::{BRIDGE, line};
+use crate::command::{BRIDGE, KEEP_VERSION, line};
 use crate::fleet::Member;
 use crate::report::{
     LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_LOSSES, LEVEL_SERVERS, LEVEL_TARGETING,
@@ -118,6 +118,9 @@ pub enum Refusal {
     /// The channel is not at the expected generation.
     #[error("the channel is at generation {actual}")]
     Conflict { actual: u64 },
+    /// The change would keep the version of an outdated record.
+    #[error("this controller has generation {known} of the channel, but {latest} exists")]
+    Behind { known: u64, latest: u64 },
     /// The channel cannot be deleted.
     #[error("it is still served by {}", name_list(nodes))]
     InUse { nodes: Vec<String> },
@@ -211,6 +214,7 @@ impl ChannelView {
     ) -> Result<ChannelRecord, Refusal> {
         let invalid = |fault: cairn_gossip::Fault| Refusal::Invalid(fault.to_string());
         let directive = verify.directive(&proposal.signed).map_err(invalid)?;
+        let stored_generation = order(stored).0;
         // After a restore or a break-glass rollback the coordinator is behind the fleet.
         let stored = stored.filter(|stored| {
             order(Some(stored)) > order(self.record.as_ref())
@@ -218,6 +222,7 @@ impl ChannelView {
         });
         let base = stored.or(self.record.as_ref());
         self.check_generation(&directive, proposal.expected, order(base).0)?;
+        self.check_current(&directive, proposal.expected, stored_generation)?;
         self.check_metric_gates(&directive, base)?;
         self.check_fleet(&directive, proposal.is_scoped)?;
         if self.foreign.contains(&directive.target.digest) && is_release(&directive, base) {
@@ -310,6 +315,16 @@ impl ChannelView {
         // break-glass must not depend on what peers report.
         if generation <= self.floor && directive.plan.is_none() && !directive.break_glass {
             return Err(Refusal::Conflict { actual: self.floor });
+        }
+        Ok(())
+    }
+
+    /// Rejects a change that names no version if its base is outdated, because it would release that record's
+    /// version again. A node that has missed a record never gets it once its signer is revoked.
+    fn check_current(&self, directive: &Directive, known: u64, stored: u64) -> Result<(), Refusal> {
+        let latest = if self.restored { stored } else { stored.max(self.floor) };
+        if latest > known && KEEP_VERSION.contains(&directive.writer.as_str()) {
+            return Err(Refusal::Behind { known, latest });
         }
         Ok(())
     }

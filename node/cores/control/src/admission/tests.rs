@@ -188,6 +188,21 @@ fn generation_above_recovery_floor_is_admitted_even_after_withdrawal() {
 }
 
 #[test]
+fn only_a_change_that_names_a_version_may_replace_a_record_that_the_node_lacks() {
+    let (_, record) = change(None, 1, ROLLOUT);
+    let admitted = |floor, restored, stored| {
+        let view = ChannelView { floor, restored, ..ChannelView::default() };
+        ["cli freeze", ROLLOUT, ROLLBACK].map(|writer| {
+            view.check_current(&change(Some(&record), 1, writer).0, 1, stored).is_ok()
+        })
+    };
+    assert_eq!(admitted(1, false, 1), [true; 3]);
+    assert_eq!(admitted(900, true, 1), [true; 3]);
+    assert_eq!(admitted(2, false, 1), [false, true, true]);
+    assert_eq!(admitted(1, false, 2), [false, true, true]);
+}
+
+#[test]
 fn older_members_decide_how_a_rollback_without_quarantine_is_recorded() {
     use crate::command::{Author, Change, ROLLOUT, fixture};
 

@@ -21,6 +21,9 @@ pub use cairn_gossip::directive::{BRIDGE, WITHDRAWN};
 pub const ROLLOUT: &str = "cli rollout";
 /// The writer of `cairn channels delete`.
 pub const DELETE: &str = "cli delete";
+/// The writers of the commands that keep the channel's version.
+pub const KEEP_VERSION: [&str; 5] =
+    ["cli freeze", "cli unfreeze", "cli pause", "cli resume", "cli promote"];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {

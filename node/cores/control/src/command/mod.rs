@@ -23,7 +23,7 @@ pub mod quarantine;
 mod release;
 mod rollback;
 
-pub use change::{Author, BRIDGE, Change, DELETE, ROLLBACK, ROLLOUT, WITHDRAWN};
+pub use change::{Author, BRIDGE, Change, DELETE, KEEP_VERSION, ROLLBACK, ROLLOUT, WITHDRAWN};
 pub use channels::{fleet_channels, is_blank};
 pub use outcome::{Goal, NodeProgress, State, Tally, absent_at_timeout, unreached};
 pub use release::{Planner, delete, freeze, pause, promote, release, rollback};

@@ -77,6 +77,7 @@ impl AgentHandle {
         let admit = |view: &ChannelView, stored| {
             view.admit(&proposal, stored, verifier).map_err(|refusal| match refusal {
                 Refusal::Conflict { actual } => conflict(actual),
+                Refusal::Behind { .. } => ProposeError::Behind(refusal),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
                 Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
                 Refusal::NoContent { .. } => ProposeError::NoContent(refusal),

@@ -347,6 +347,9 @@ pub enum ProposeError {
     /// Some agents are too old to support the directive.
     #[error("directive refused: {0}")]
     Outdated(admission::Refusal),
+    /// The directive would keep the version of an outdated record.
+    #[error(transparent)]
+    Behind(admission::Refusal),
     /// The directive deletes a channel that agents serve.
     #[error("the channel cannot be deleted: {0}")]
     InUse(admission::Refusal),
@@ -399,6 +402,10 @@ impl ProposeError {
             ProposeError::Outdated(_) => {
                 Some("upgrade these agents first, or do not use the feature")
             }
+            ProposeError::Behind(_) => Some(
+                "repeat it at another controller, or name the version that should be live: \
+                 `cairn rollout VERSION` or `cairn rollback --to VERSION`",
+            ),
             ProposeError::Unapproved(_) => Some(
                 "ask another operator to release it; both keys need a recorded holder (`cairn keys holder`)",
             ),
