@@ -4,6 +4,8 @@
 //! Such a rollback is never refused as invalid. It must exit with 0 unless a fault or a concurrent change
 //! interferes.
 
+use std::time::Duration;
+
 use cairn_types::exit::Exit;
 
 use super::Violation;
@@ -15,14 +17,12 @@ use crate::timeline::{
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     for command in timeline.commands.iter().filter(|command| command.exit != Exit::Ok) {
         let Some(rollback) = command.rollback else { continue };
-        // An agent with an older key list may not know the key yet.
-        let knows_key =
-            timeline.always(command.agent, (command.started, command.ended), |fleet, agent| {
-                agent.key_serial == fleet.key_serial
-                    && timeline
-                        .at(command.started)
-                        .is_some_and(|at| at.key_serial == fleet.key_serial)
-            });
+        // An agent with an older key list may not know the key yet. The list may arrive in the command's first instant.
+        let period = (before(command.started, Duration::from_micros(1)), command.ended);
+        let knows_key = timeline.always(command.agent, period, |fleet, agent| {
+            agent.key_serial == fleet.key_serial
+                && timeline.at(command.started).is_some_and(|at| at.key_serial == fleet.key_serial)
+        });
         let problem = match command.exit {
             _ if !knows_key => continue,
             // If the agent must fetch the content first, success depends on the injected faults.

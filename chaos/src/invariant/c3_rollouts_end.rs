@@ -83,7 +83,7 @@ fn is_unreported(
     !is_reported && timeline.always(check.agent, (from, check.at), is_same_step)
 }
 
-/// Whether a canary of this step has crashed, and has not returned.
+/// Whether a canary of this step has crashed or has stopped in a partition, and has not returned.
 fn has_lost_canary(timeline: &Timeline, at: Time, directive: &Directive) -> bool {
     let Some(now) = timeline.at(at) else { return false };
     let is_lost = |node: &NodeState| {
@@ -96,7 +96,13 @@ fn has_lost_canary(timeline: &Timeline, at: Time, directive: &Directive) -> bool
     let crashes = timeline.crashes.iter().filter(|crash| **crash <= at);
     let mut fleets =
         crashes.filter_map(|crash| timeline.at(before(*crash, Duration::from_micros(1))));
+    let has_left_unheard = |pair: &[Snapshot]| {
+        let [earlier, later] = pair else { return false };
+        let has_left = |node: &NodeState| later.node(node.process).is_none() && is_lost(node);
+        earlier.partition.is_some() && earlier.nodes.iter().any(|node| has_left(node))
+    };
     fleets.any(|fleet| fleet.nodes.iter().any(|node| is_lost(node)))
+        || timeline.during(Time::default(), at).windows(2).any(has_left_unheard)
 }
 
 /// Whether a node has joined the running fleet between `from` and `at`.
