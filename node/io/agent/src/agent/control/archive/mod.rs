@@ -152,6 +152,10 @@ impl Archiver {
     pub(crate) fn channel_changed(&self, channel: &str, target: &Digest, is_archiver: bool) {
         self.work().synced_histories.remove(channel);
         self.channels_changed.notify_one();
+        // A new controller that finds the fleet's id without a census waits for hosts.
+        if is_archiver && self.work().census.is_none() {
+            self.records_changed.notify_one();
+        }
         if is_archiver && !self.work().stored_versions.contains(target) {
             self.bundles_changed();
         }
