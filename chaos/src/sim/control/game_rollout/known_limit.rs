@@ -24,6 +24,12 @@ pub(super) const SHARE_WITHOUT_BASELINE: &str =
 /// Where matches end by a signal, a crash after the usual match length is indistinguishable from a normal exit.
 pub(super) const SHORT_MATCHES: &str =
     "known limit: the baseline's last matches were about as short as the crashed ones";
+/// To a probe, a server that pauses is down, and that holds a step.
+pub(super) const NEVER_ALL_UP: &str =
+    "known limit: some server failed its probe throughout the last step";
+
+/// The time for which all servers must be up until the leader knows it: a probe's period, and a report's latency.
+pub(super) const ALL_UP: Duration = Duration::from_secs(4);
 
 /// The number of a host's matches that its agent remembers.
 const RECENT_MAX: usize = 9;

@@ -20,7 +20,7 @@ use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{BundleRef, Step, Time};
 
 pub use self::family::{FAMILIES, Family};
-use self::game::{FRAME, Game, RESTART};
+use self::game::{FRAME, Game, RESTART, State};
 pub use self::known_limit::{KNOWN_LIMIT, is_known_limit};
 pub use self::matches::row::{
     HARMFUL_SAMPLE_SEEDS, HARMLESS_SAMPLE_SEEDS, MATCH_SCENARIOS_COUNT, MATCH_SEEDS,
@@ -71,6 +71,8 @@ struct GameRollout {
     started_at: Time,
     /// The slot, the end and the length of each match on the baseline.
     baseline_matches: Vec<(usize, Time, Duration)>,
+    /// The last time at which every game had been up for [`known_limit::ALL_UP`].
+    all_up_at: Time,
     target: BundleRef,
 }
 
@@ -124,6 +126,7 @@ impl GameRollout {
             disturbed_at: None,
             started_at: Time::ZERO,
             baseline_matches: Vec::new(),
+            all_up_at: Time::ZERO,
             cluster,
             scenario,
             rng,
@@ -304,6 +307,13 @@ impl GameRollout {
             }
         }
         self.cluster.slots().skip(CONTROLLERS).for_each(|slot| run_frame(self, slot));
+        let now = self.cluster.world.now;
+        let is_up = |game: &Game| {
+            game.state == State::Ticking && now.since(game.since) >= known_limit::ALL_UP
+        };
+        if self.games.iter().flatten().all(is_up) {
+            self.all_up_at = now;
+        }
         self.cluster.observe();
         true
     }
@@ -342,11 +352,24 @@ impl GameRollout {
         })
     }
 
+    /// Returns whether some server has been paused at every moment since the last step's bake time ended.
+    fn has_endless_pauses(&self) -> bool {
+        self.scenario.behavior == Behavior::Pauses
+            && self.cluster.observer.timeline.writes.last().is_some_and(|write| {
+                let step = write.directive.rollout.as_ref();
+                step.is_some_and(|step| step.remaining_steps() == 0)
+                    && self.all_up_at < write.at.plus(self.bake + SETTLING)
+            })
+    }
+
     fn record_result(&mut self) {
         let (ending, reason) = self.final_ending();
         let is_hidden = self.scenario.regression == Some(Regression::CrashLateInMatch)
             && ending == Ending::Completed
             && self.has_short_matches();
+        let is_never_up = self.scenario.is_probed
+            && self.scenario.allowed_endings() == [Ending::Completed]
+            && self.has_endless_pauses();
         let elapsed = self.cluster.world.now.since(self.started_at);
         if self.scenario.behavior == Behavior::RareCrashes
             && self.is_large()
@@ -370,6 +393,9 @@ impl GameRollout {
             observer.coverage.count(known_limit::SHORT_MATCHES);
             observer.timeline.outages.clear();
             allowed = &[Ending::Completed];
+        } else if is_never_up {
+            observer.coverage.count(known_limit::NEVER_ALL_UP);
+            allowed = &[Ending::Held];
         }
         observer.timeline.rollout_result = Some(RolloutResult {
             at: self.cluster.world.now,
