@@ -151,9 +151,15 @@ fn served_without_kill(
     {
         return None;
     }
+    let serving = |node: &NodeState| node.served_channel(channel)?.serving;
+    // Until etcd answers, a host that was switched off may be the only source. Its state precedes the kill.
+    let mut outdated = None;
     timeline.during(loss.at, until).iter().find_map(|fleet| {
+        let spared = fleet.nodes.iter().find(|node| Some(node.id) == *spared_host);
+        let lacks_kill = spared.filter(|node| !node.disables(channel, rule));
+        outdated = outdated.or(lacks_kill.and_then(|node| serving(node)));
         let node = fleet.nodes.iter().find(|node| {
-            node.served_channel(channel).is_some_and(|state| state.serving.is_some())
+            serving(node).is_some_and(|served| Some(served) != outdated)
                 && !node.disables(channel, rule)
                 && Some(node.id) != *spared_host
         })?;
