@@ -159,33 +159,7 @@ pub(crate) fn pip(folder: &str, packages: &[&str]) -> Result<PathBuf, String> {
     Ok(into)
 }
 
-/// Downloads a wheel from PyPI and unpacks it into `into`.
-pub(crate) fn unpack_wheel(wheel: &str, into: &Path) -> Result<(), String> {
-    if on_path("python3").is_none() {
-        return Err(format!("fetching {wheel} needs python3; install it, or set CAIRN_NODE"));
-    }
-    std::fs::create_dir_all(into)
-        .map_err(|error| format!("cannot create {}: {error}", into.display()))?;
-    let python = |arguments: &[&str]| {
-        let mut command = Command::new("python3");
-        command.current_dir(into).arg("-m").args(arguments);
-        command
-    };
-    let options = ["--quiet", "--no-deps", "--only-binary", ":all:", "-d", "."];
-    let pip = [&["pip", "download"][..], &options, &[wheel]].concat();
-    run("pip download", &mut python(&pip))?;
-    let archive = std::fs::read_dir(into)
-        .map_err(|error| format!("cannot read {}: {error}", into.display()))?
-        .filter_map(Result::ok)
-        .map(|entry| entry.path())
-        .find(|path| path.extension().is_some_and(|ext| ext == "whl"))
-        .ok_or_else(|| {
-            format!("pip downloaded {wheel}, but there is no wheel in {}", into.display())
-        })?;
-    run("unpack", &mut python(&["zipfile", "-e", &archive.to_string_lossy(), "."]))
-}
-
-/// Sets mode 0755. Unpacking a wheel does not preserve file modes.
+/// Sets mode 0755.
 pub(crate) fn make_executable(file: &Path) -> Result<(), String> {
     use std::os::unix::fs::PermissionsExt;
     std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o755))

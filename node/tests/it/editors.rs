@@ -28,8 +28,8 @@ fn run(command: &mut Command) -> String {
     let line = format!("{command:?}");
     let out = command.stdin(Stdio::null()).output().unwrap_or_else(|error| {
         panic!(
-            "cannot run {line}: {error}\nthis test needs Node.js 18 or later with npm on PATH \
-             (Debian: apt-get install nodejs npm)"
+            "cannot run {line}: {error}\nthis test needs Node.js 26 or later with npm on PATH \
+             (`cargo xtask tools` fetches both)"
         )
     });
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

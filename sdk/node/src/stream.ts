@@ -93,7 +93,7 @@ function* decode(name: string, id: string, data: string): Generator<Message> {
   }
 }
 
-/** The text of one member of a valid JSON object. `JSON.parse` cannot provide it in Node 18. */
+/** The text of one member of a valid JSON object. `JSON.parse` provides it only for primitive values. */
 function member(json: string, name: string): string {
   let [depth, previous, start] = [0, "", 0];
   for (const { 0: token, index } of json.matchAll(/"(?:[^"\\]|\\.)*"|[{}[\]:,]/g)) {

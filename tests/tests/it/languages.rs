@@ -284,7 +284,10 @@ fn typescript_passes_shared_cases() -> Result<()> {
     run(compile.args(["driver.ts", "events.ts", "events.test.ts", "rules.test.ts"]))?;
     project.write("commonjs.ts", include_str!("languages/commonjs.ts"))?;
     let mut check = project.command(node())?;
-    check.arg(compiler.join("typescript/bin/tsc")).arg("--typeRoots").arg(compiler.join("@types"));
+    check
+        .arg(tools("express").join("node_modules/typescript5/bin/tsc"))
+        .arg("--typeRoots")
+        .arg(compiler.join("@types"));
     check.args(["--module", "commonjs", "--strict", "--noEmit", "--skipDefaultLibCheck"]);
     run(check.arg("commonjs.ts"))?;
     let script = |file: &str| -> Result<Command> {

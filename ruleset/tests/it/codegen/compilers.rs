@@ -80,8 +80,8 @@ fn typescript() -> PathBuf {
         let output = Command::new("npm").args(install).current_dir(staging).output();
         let output = output.unwrap_or_else(|error| {
             panic!(
-                "npm: {error}; this test needs Node.js 18 or later with npm on PATH (Debian: \
-                 apt-get install nodejs npm)"
+                "npm: {error}; this test needs Node.js 26 or later with npm on PATH \
+                 (`cargo xtask tools` fetches both)"
             )
         });
         assert!(output.status.success(), "npm: {}", String::from_utf8_lossy(&output.stderr));

@@ -12,7 +12,7 @@ pub(super) fn evaluate(cases: &[Case]) -> Result<Vec<Output>, String> {
     let node = find_tool(
         "CAIRN_NODE",
         "node",
-        "`cargo xtask verify` fetches one below target/tools; or install Node 18 or newer, or set CAIRN_NODE to one",
+        "`cargo xtask verify` fetches one below target/tools; or install Node 26 or newer, or set CAIRN_NODE to one",
     )?;
     let dir = temp_dir()?;
     let mut modules = Vec::new();
