@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 90
     # The tests unpack Debian's packages, and create namespaces and mounts as root.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged --shm-size 2g
     steps:
       - uses: actions/checkout@v6

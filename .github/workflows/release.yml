@@ -15,7 +15,7 @@ jobs:
     runs-on: ubuntu-latest
     # The x86-64 Linux binary needs the glibc of this image, or a later one.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init --privileged
     steps:
       - uses: actions/checkout@v6

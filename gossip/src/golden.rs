@@ -71,7 +71,7 @@ fn status_patches() {
     let (mut sent, mut received) = (Dictionary::default(), Dictionary::default());
     let encoded = pairs.each_ref().map(|(old, new)| Change::between(old, new, &mut sent));
 
-    let bytes = golden("status-patches.bin", &postcard::to_stdvec(&encoded).unwrap());
+    let bytes = golden("status-patches.bin", &postcard::to_vec(&encoded).unwrap());
     let changes: [Change; 2] = postcard::from_bytes(&bytes).unwrap();
     for (change, (old, new)) in changes.iter().zip(pairs) {
         assert_eq!(change.apply(&old, &received), Some(new));

@@ -101,5 +101,5 @@ fn main() {
 }
 
 fn encoded_bytes<T: serde::Serialize>(value: &T) -> usize {
-    postcard::to_stdvec(value).expect("plain data encodes").len()
+    postcard::to_vec(value).expect("plain data encodes").len()
 }

@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn postcard_encodes_raw_bytes() {
         let digest = Digest::of(b"x");
-        let bytes = postcard::to_stdvec(&digest).unwrap();
+        let bytes = postcard::to_vec(&digest).unwrap();
         assert_eq!(bytes, digest.0);
         assert_eq!(postcard::from_bytes::<Digest>(&bytes).unwrap(), digest);
     }

@@ -44,7 +44,7 @@ pub(crate) struct Change {
 
 pub(crate) fn bucket_hash(entries: &[Entry]) -> Digest {
     let mut input = [0; BUCKET_MAX * 64];
-    for (slot, (key, value)) in input.chunks_exact_mut(64).zip(entries) {
+    for (slot, (key, value)) in input.as_chunks_mut::<64>().0.iter_mut().zip(entries) {
         slot[..32].copy_from_slice(&key.0);
         slot[32..].copy_from_slice(&value.0);
     }

@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn encoding_is_compact_and_canonical() {
         let prefix = Prefix::of(&Digest([0xab; 32]), 3);
-        let bytes = postcard::to_stdvec(&prefix).unwrap();
+        let bytes = postcard::to_vec(&prefix).unwrap();
         assert_eq!(bytes, [3, 3, 0xab, 0xa0]);
         assert_eq!(postcard::from_bytes::<Prefix>(&bytes).unwrap(), prefix);
         for bad in [&[3, 3, 0xab, 0xab][..], &[2, 3, 0xab], &[1, 65], &[0], &[3, 2, 0xab, 0]] {

@@ -18,6 +18,9 @@
     reason = "an I/O crate: it uses the real clock and the system's random source"
 )]
 
+// Linked only for the features that its manifest selects.
+use cairn_features as _;
+
 pub mod cli;
 #[cfg(unix)]
 mod moved;

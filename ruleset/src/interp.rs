@@ -52,8 +52,8 @@ pub fn eval(
     let Some(target) = out.get_mut(..needed_bytes) else {
         return Err(Fault::ShortOutput { actual_bytes, needed_bytes });
     };
-    for (bytes, slot) in target.chunks_exact_mut(8).zip(&slots) {
-        bytes.copy_from_slice(&slot.to_le_bytes());
+    for (bytes, slot) in target.as_chunks_mut().0.iter_mut().zip(&slots) {
+        *bytes = slot.to_le_bytes();
     }
     Ok(())
 }

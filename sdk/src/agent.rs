@@ -34,8 +34,8 @@ impl Beat {
     pub fn encode(&self) -> [u8; BEAT_BYTES] {
         let words = [self.run, self.count, self.stale_ms, self.checksum()];
         let mut bytes = [0; BEAT_BYTES];
-        for (target, word) in bytes.chunks_exact_mut(8).zip(words) {
-            target.copy_from_slice(&word.to_le_bytes());
+        for (target, word) in bytes.as_chunks_mut().0.iter_mut().zip(words) {
+            *target = word.to_le_bytes();
         }
         bytes
     }
@@ -43,7 +43,7 @@ impl Beat {
     /// Decodes a heartbeat; `None` if the bytes are invalid.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Beat> {
-        let mut words = bytes.chunks_exact(8).filter_map(|word| word.try_into().ok());
+        let mut words = bytes.as_chunks().0.iter().copied();
         let mut word = || words.next().map(u64::from_le_bytes);
         let beat = Beat { run: word()?, count: word()?, stale_ms: word()? };
         (word()? == beat.checksum() && bytes.len() == BEAT_BYTES).then_some(beat)

@@ -188,10 +188,10 @@ impl Context {
         }
         let Some(windows) = &self.windows else { return };
         let first = slot_at(self.fields.len() + self.counters.len());
-        let slots = self.bytes.get_mut(first..).unwrap_or_default().chunks_exact_mut(8);
+        let slots = self.bytes.get_mut(first..).unwrap_or_default().as_chunks_mut().0.iter_mut();
         for ((slot, active), overridden) in slots.zip(windows.active()).zip(&self.overridden) {
             if !overridden {
-                slot.copy_from_slice(&i64::from(*active).to_le_bytes());
+                *slot = i64::from(*active).to_le_bytes();
             }
         }
     }

@@ -99,8 +99,8 @@ impl Window {
             return Err(fail("zero-length window"));
         }
         let mut hits = [0u16; BUCKETS];
-        for (hits, bytes) in hits.iter_mut().zip(bytes.get(17..).unwrap_or(&[]).chunks_exact(2)) {
-            *hits = bytes.try_into().map_or(0, u16::from_le_bytes);
+        for (hits, bytes) in hits.iter_mut().zip(bytes.get(17..).unwrap_or(&[]).as_chunks().0) {
+            *hits = u16::from_le_bytes(*bytes);
         }
         let total = hits.iter().map(|hits| u32::from(*hits)).sum();
         Ok(Window { bucket_ms, head, hits, total })

@@ -92,8 +92,8 @@ impl Instances {
     pub(crate) fn write_page(&mut self, values: &[i64]) {
         for runner in &mut self.runners {
             let page = self.sandbox.params_mut(runner, values.len() * 8);
-            for (target, value) in page.chunks_exact_mut(8).zip(values) {
-                target.copy_from_slice(&value.to_le_bytes());
+            for (target, value) in page.as_chunks_mut().0.iter_mut().zip(values) {
+                *target = value.to_le_bytes();
             }
         }
     }

@@ -95,7 +95,7 @@ pub fn kills_path(state: &Path, channel: &str) -> PathBuf {
 pub fn encode(channel: &str, kills: &Kills) -> Vec<u8> {
     let record = Record { channel: channel.to_owned(), names: kills.names().to_vec() };
     // Plain data in a growing vector cannot fail to serialise.
-    postcard::to_extend(&record, vec![KILLS_FORMAT]).unwrap_or_default()
+    postcard::serialize_with_flavor(&record, vec![KILLS_FORMAT]).unwrap_or_default()
 }
 
 /// Decodes what [`encode`] wrote for this channel. Trailing data from a later release is ignored.

@@ -51,7 +51,7 @@ impl LiveRecord {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         // Plain data in a growing vector cannot fail to serialise.
-        postcard::to_extend(self, vec![LIVE_FORMAT]).unwrap_or_default()
+        postcard::serialize_with_flavor(self, vec![LIVE_FORMAT]).unwrap_or_default()
     }
 
     /// Decodes a record, consuming all of the bytes.

@@ -82,7 +82,7 @@ impl FragmentKills {
             return Ok(&[]);
         }
         let out = sandbox.eval(runner, context)?;
-        for (word, allowed) in out.chunks_exact_mut(8).zip(&self.allowed) {
+        for (word, allowed) in out.as_chunks_mut::<8>().0.iter_mut().zip(&self.allowed) {
             for (byte, allowed) in word.iter_mut().zip(allowed.to_le_bytes()) {
                 *byte &= allowed;
             }

@@ -39,7 +39,7 @@ fn measure(flag_count: usize) -> Result<()> {
     let ready = dev.ready_file();
     let field = |name: &str| ready["nodes"][0][name].as_str().context("an invalid ready file");
 
-    let built = std::env::current_exe()?.with_file_name("libcairn_c.so");
+    let built = cairn_harness::artifacts::c_library("so")?;
     let library = std::env::var_os("CAIRN_LIBRARY").map_or(built, PathBuf::from);
     fs::copy(library, path.join("libcairn.so"))?;
     fs::write(path.join("main.go"), include_str!("evaluate.go"))?;

@@ -61,7 +61,7 @@ fn main() -> Result<()> {
     let ready = dev.ready_file();
     let state = ready["nodes"][0]["state"].as_str().context("no state directory")?;
 
-    let built = std::env::current_exe()?.with_file_name("libcairn_c.so");
+    let built = cairn_harness::artifacts::c_library("so")?;
     let ours = std::env::var_os("CAIRN_LIBRARY").map_or(built, PathBuf::from);
     let rival = std::env::var_os("CAIRN_RIVAL").map(PathBuf::from);
     fs::copy(&ours, path.join("libcairn.so"))?;

@@ -106,7 +106,7 @@ fn binaries(root: &Path, name: &str, text: &str) {
     let envelope = Envelope::seal(&built.manifest, &[&key]).expect("a manifest that seals");
     decoder(b'E', "envelope", &envelope.encode());
     let proof = built.manifest.proof(0).expect("a first fragment");
-    decoder(b'X', "proof", &postcard::to_stdvec(&proof).expect("plain data"));
+    decoder(b'X', "proof", &postcard::to_vec(&proof).expect("plain data"));
     if let Some(bytes) = wasm.first() {
         let meta = whitelist::prove(bytes).expect("a valid module");
         decoder(b'F', "meta", &meta.encode());

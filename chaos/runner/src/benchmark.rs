@@ -81,7 +81,6 @@ struct Regions {
 }
 
 /// Measures `binary`, and the one that `CAIRN_RIVAL` names.
-#[must_use]
 pub fn main(binary: &Path) -> ExitCode {
     let result = if std::env::args().nth(1).is_some_and(|argument| argument == "relay") {
         relay::serve()

@@ -101,7 +101,6 @@ const EXIT_VIOLATED: u8 = 3;
 const SEARCH_TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 
 /// Runs the command that the process's arguments name.
-#[must_use]
 pub fn main() -> ExitCode {
     let usage = |error| (EXIT_USAGE, error);
     let failed = |error| (EXIT_FAILED, error);

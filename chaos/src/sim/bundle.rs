@@ -58,7 +58,7 @@ impl Bundle {
     ) -> Bundle {
         let envelope =
             Envelope { blobs: blobs.iter().map(|(blob, _)| *blob).collect(), is_stageable, serial };
-        let envelope = Bytes::from(postcard::to_stdvec(&envelope).unwrap_or_default());
+        let envelope = Bytes::from(postcard::to_vec(&envelope).unwrap_or_default());
         let mut head = BundleHead {
             bundle: BundleRef {
                 digest: digest(&envelope),

@@ -24,7 +24,7 @@ impl Sizes {
             return;
         };
         let cursor = replica.incarnations().cursor(replica.vector());
-        let cursor_bytes = postcard::to_stdvec(&cursor).map_or(0, |bytes| bytes.len());
+        let cursor_bytes = postcard::to_vec(&cursor).map_or(0, |bytes| bytes.len());
         self.add(&Sizes {
             vector: replica.vector().len(),
             cursor: cursor.len(),

@@ -40,10 +40,10 @@ pub(crate) fn sign_kill(rule: &str, order: u64, off: bool) -> Notice {
 }
 
 fn sign_notice(kind: u8, content: &impl Serialize) -> Notice {
-    let body = Bytes::from(postcard::to_stdvec(content).unwrap_or_default());
+    let body = Bytes::from(postcard::to_vec(content).unwrap_or_default());
     let signature = sign(&OPERATOR, &signed_bytes(kind, &body));
     let signed = Signed { signature, key: OPERATOR, body };
-    let body = Bytes::from(postcard::to_stdvec(&signed).unwrap_or_default());
+    let body = Bytes::from(postcard::to_vec(&signed).unwrap_or_default());
     Notice { kind, body }
 }
 

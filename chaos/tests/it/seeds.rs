@@ -74,12 +74,8 @@ fn check_shard(index: u64) {
     let (first, end) = (SEEDS * index / PARTS, SEEDS * (index + 1) / PARTS);
     let counts = sweep(first..end);
     // Check coverage: every kind of fault and of work must have occurred.
-    for fault in 0..Fault::LoseZone as usize {
-        assert!(
-            counts.injected[fault] > 2,
-            "fault {fault} of `sim::Fault`: only {} injections",
-            counts.injected[fault]
-        );
+    for (fault, &count) in counts.injected[..Fault::LoseZone as usize].iter().enumerate() {
+        assert!(count > 2, "fault {fault} of `sim::Fault`: only {count} injections");
     }
     for (name, count) in counts.labeled() {
         let minimum = match name {

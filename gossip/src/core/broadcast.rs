@@ -201,5 +201,5 @@ fn broadcast_body(origin: NodeId, record: &Record) -> Body {
 
 fn encoded(signed: &SignedDirective) -> Vec<u8> {
     // Writing to memory cannot fail.
-    postcard::to_stdvec(signed).unwrap_or_default()
+    postcard::to_vec(signed).unwrap_or_default()
 }

@@ -348,7 +348,5 @@ fn frame_bytes(event: &Event) -> usize {
 }
 
 fn encoded_bytes(context: &Option<Cursor>) -> usize {
-    context
-        .as_ref()
-        .map_or(0, |context| postcard::to_stdvec(context).map_or(0, |bytes| bytes.len()))
+    context.as_ref().map_or(0, |context| postcard::to_vec(context).map_or(0, |bytes| bytes.len()))
 }

@@ -207,10 +207,10 @@ impl Directive {
         let encoded = match &self.delegation {
             _ if self.format == EXTENDED_FORMAT => {
                 let fields = Directive { quarantined: self.encoded_quarantine(), ..self.clone() };
-                postcard::to_stdvec(&(fields, self.extensions().encode()))
+                postcard::to_vec(&(fields, self.extensions().encode()))
             }
-            None => postcard::to_stdvec(self),
-            Some(delegation) => postcard::to_stdvec(&(self, delegation)),
+            None => postcard::to_vec(self),
+            Some(delegation) => postcard::to_vec(&(self, delegation)),
         };
         let bytes = encoded.map_err(|e| Fault::malformed("directive", &e))?;
         self.check(bytes.len())?;
@@ -469,7 +469,7 @@ mod tests {
     fn record(steps: &[(&str, &str)]) -> ChannelRecord {
         let mut record: Option<ChannelRecord> = None;
         for (generation, (target, writer)) in (1_u64..).zip(steps) {
-            let body = postcard::to_stdvec(&(
+            let body = postcard::to_vec(&(
                 (1_u16, "hunt/prod", generation, version(target), None::<u8>, false),
                 record.as_ref().and_then(|record| Some(record.newest()?.digest())),
                 (false, "ops", *writer, "too high", 0_u64),

@@ -156,7 +156,7 @@ impl Batch {
     /// # Errors
     /// [`Fault::BatchTooLarge`] above [`BATCH_BYTES_MAX`].
     pub fn encode(&self) -> Result<Bytes, Fault> {
-        let bytes = postcard::to_stdvec(self).map_err(|e| Fault::malformed("batch", &e))?;
+        let bytes = postcard::to_vec(self).map_err(|e| Fault::malformed("batch", &e))?;
         if bytes.len() > BATCH_BYTES_MAX {
             return Err(Fault::BatchTooLarge {
                 actual_bytes: bytes.len(),

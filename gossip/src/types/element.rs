@@ -27,7 +27,8 @@ pub(crate) fn serialize<T: Element, S: Serializer>(
 ) -> Result<S::Ok, S::Error> {
     let mut elements = serializer.serialize_seq(Some(list.len()))?;
     for element in list {
-        let bytes = postcard::to_extend(element, vec![T::FORMAT]).map_err(S::Error::custom)?;
+        let bytes =
+            postcard::serialize_with_flavor(element, vec![T::FORMAT]).map_err(S::Error::custom)?;
         elements.serialize_element(&Raw(&bytes))?;
     }
     elements.end()
@@ -121,7 +122,7 @@ mod tests {
     #[test]
     fn unknown_fields_are_skipped_and_unknown_formats_rejected() {
         let extended = Elements(vec![Extended(1, "new".into()), Extended(2, String::new())]);
-        let bytes = postcard::to_stdvec(&extended).unwrap();
+        let bytes = postcard::to_vec(&extended).unwrap();
         let current: Elements<Current> = postcard::from_bytes(&bytes).unwrap();
         assert_eq!(current.0, [Current(1), Current(2)]);
         assert_eq!(read::<Current>(&[1, 7]), Ok(Current(7)));

@@ -58,7 +58,7 @@ impl Paging {
     /// Stores a value as one page.
     pub fn store<T: Serialize>(&self, value: &T) -> Swapped<T> {
         // Writing to memory cannot fail.
-        let bytes = postcard::to_stdvec(value).unwrap_or_default();
+        let bytes = postcard::to_vec(value).unwrap_or_default();
         let swapped = self.swap.clone().and_then(|swap| swap.write(&bytes));
         let length_bytes = bytes.len();
         Swapped {

@@ -199,7 +199,7 @@ mod tests {
         let updates = StatusUpdates { full: Vec::new(), changes: (0..100).map(change).collect() };
         let mut packed = Packed::from(&updates);
         assert_eq!(packed.unpack(), Ok(updates));
-        assert!(postcard::to_stdvec(&packed).unwrap().len() < 1_050);
+        assert!(postcard::to_vec(&packed).unwrap().len() < 1_050);
         packed.edits[0].1 = vec![0; 2_000].into();
         assert!(matches!(packed.unpack(), Err(Fault::OverLimit { .. })));
         packed.edits.pop();

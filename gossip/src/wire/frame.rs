@@ -591,7 +591,7 @@ mod tests {
     fn game_channels_follow_the_hello_of_earlier_releases() {
         let earlier = Hello { fleet: Some(FleetId([7; 16])), ..hello() };
         let later = Hello { game_channels: Some(vec!["h/p".to_owned()]), ..earlier.clone() };
-        let bytes = |hello: &Hello| postcard::to_extend(hello, Vec::new()).unwrap();
+        let bytes = |hello: &Hello| postcard::to_vec(hello).unwrap();
         assert_eq!(bytes(&later), [&bytes(&earlier)[..], b"\x01\x01\x03h/p"].concat());
     }
 

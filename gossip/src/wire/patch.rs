@@ -52,7 +52,7 @@ fn push_step(patch: &mut Vec<u8>, new: &[u8], (copied_to, from): (usize, usize),
     let signed = |at: usize| i64::try_from(at).unwrap_or(i64::MAX);
     let step = Step { new, offset: signed(from) - signed(copied_to), count: count as u64 };
     // Writing to memory cannot fail.
-    *patch = postcard::to_extend(&step, std::mem::take(patch)).unwrap_or_default();
+    *patch = postcard::serialize_with_flavor(&step, std::mem::take(patch)).unwrap_or_default();
 }
 
 /// Returns the windows of `base` with their offsets, sorted by content.

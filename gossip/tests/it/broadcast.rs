@@ -137,7 +137,7 @@ fn content_is_fetched_if_its_announced_delta_is_wrong() {
     let old = *stored.keys().find(|digest| !blobs.contains_key(digest)).unwrap();
     let new = *blobs.keys().find(|digest| !stored.contains_key(digest)).unwrap();
     // Each patch copies its base unchanged, so only the digest of the result is wrong.
-    let copy = |count: u64| postcard::to_extend(&("", 0_i64, count), Vec::new()).unwrap().into();
+    let copy = |count: u64| postcard::to_vec(&("", 0_i64, count)).unwrap().into();
     let parts = vec![
         (next.digest, first, copy(next.envelope_bytes.into())),
         (new, old, copy(blobs[&new].len() as u64)),

@@ -39,7 +39,7 @@ fn assert_golden<T>(sample: &str, value: &T)
 where
     T: Serialize + DeserializeOwned + PartialEq + Debug,
 {
-    let encoded = postcard::to_stdvec(value).unwrap();
+    let encoded = postcard::to_vec(value).unwrap();
     assert_eq!(hex(&encoded), hex(&from_hex(sample)), "encoding of {value:?} changed");
     assert_eq!(&postcard::from_bytes::<T>(&from_hex(sample)).unwrap(), value);
 }
@@ -514,9 +514,9 @@ fn golden_hello_with_a_fleet_id() {
 #[test]
 fn epoch_notice() {
     let epoch = Epoch { number: 12, horizon: 8 };
-    let body = Bytes::from(postcard::to_stdvec(&epoch).unwrap());
+    let body = Bytes::from(postcard::to_vec(&epoch).unwrap());
     let signed = Signed { body, key: [0x11; 32], signature: Signature([0x22; 64]) };
-    let body = Bytes::from(postcard::to_stdvec(&signed).unwrap());
+    let body = Bytes::from(postcard::to_vec(&signed).unwrap());
     assert_golden(include_str!("golden/epoch.hex"), &Notice { kind: Notice::EPOCH, body });
     assert_eq!(postcard::from_bytes(&signed.body), Ok(epoch));
 }

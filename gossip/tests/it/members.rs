@@ -11,7 +11,7 @@ fn send_members(net: &mut Net, count: u32) {
         let peer = Peer { node: NodeId::of_key(Digest::of(&n.to_le_bytes()).as_bytes()), boot: 1 };
         let (format, rejoins) = (1_u8, 0_u32);
         let member = foca::Member::alive((format, (peer, rejoins, addr(90))));
-        postcard::to_extend(&member, Vec::new()).unwrap()
+        postcard::to_vec(&member).unwrap()
     });
     let frame = Frame::new(Body::Members { after: None, through: None, list: entries.collect() });
     net.input(1, Input::Received { from: fake_peer(99), frame });

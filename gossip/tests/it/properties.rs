@@ -199,7 +199,7 @@ proptest! {
         a.missing_from(&b).iter().for_each(|range| applied.advance(range.stream, range.last));
         prop_assert_eq!(applied.digest(), both.digest());
         prop_assert_eq!(a == b, a.digest() == b.digest());
-        let bytes = postcard::to_stdvec(&a).unwrap();
+        let bytes = postcard::to_vec(&a).unwrap();
         prop_assert_eq!(postcard::from_bytes::<VersionVector>(&bytes).unwrap(), a);
     }
 
@@ -335,7 +335,7 @@ fn oversized_or_noncanonical_vector_is_rejected() {
         (Stream { origin: NodeId([0; 16]), incarnation }, 1_u64)
     };
     let decode = |horizon: u32, entries: Vec<(Stream, u64)>| {
-        let bytes = postcard::to_stdvec(&(horizon, entries)).unwrap();
+        let bytes = postcard::to_vec(&(horizon, entries)).unwrap();
         postcard::from_bytes::<VersionVector>(&bytes)
     };
     assert!(decode(1, (0..STREAMS_MAX).map(entry).collect()).is_ok());

@@ -24,10 +24,10 @@ fn run(ours: &Trie, theirs: &Trie) -> Session {
     while !requests.is_empty() {
         let summaries: Vec<_> = requests.iter().map(|prefix| theirs.summary(prefix)).collect();
         session.round_trips += 1;
-        session.bytes += postcard::to_stdvec(&requests).unwrap().len();
-        session.bytes += postcard::to_stdvec(&summaries).unwrap().len();
+        session.bytes += postcard::to_vec(&requests).unwrap().len();
+        session.bytes += postcard::to_vec(&summaries).unwrap().len();
         for summary in &summaries {
-            assert!(postcard::to_stdvec(summary).unwrap().len() <= SUMMARY_BYTES_MAX);
+            assert!(postcard::to_vec(summary).unwrap().len() <= SUMMARY_BYTES_MAX);
         }
         let step = diff.handle(ours, &summaries).unwrap();
         session.differs.extend(step.differs);
@@ -211,7 +211,7 @@ fn truncated_sessions_eventually_converge() {
 fn responses_to_one_request_frame_fit_one_frame() {
     const { assert!(ASKS_PER_FRAME * SUMMARY_BYTES_MAX < 64 << 10) };
     let root = numbered(0..100_000).summary(&Prefix::ROOT);
-    assert!(postcard::to_stdvec(&root).unwrap().len() <= SUMMARY_BYTES_MAX);
+    assert!(postcard::to_vec(&root).unwrap().len() <= SUMMARY_BYTES_MAX);
 }
 
 #[test]

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use cairn_harness::artifacts;
 use cairn_harness::blocking::Cli;
-
-use crate::CAIRN;
 
 /// `cairn-template` is internal, but `cairn-sources` depends on it.
 const PUBLIC: [&str; 7] = [
@@ -21,15 +20,10 @@ const PUBLIC: [&str; 7] = [
 
 /// Returns the source files of the public libraries, from the compiler's dep-info (`.d`) files.
 fn build_inputs() -> BTreeSet<PathBuf> {
-    let deps = Path::new(CAIRN).with_file_name("deps");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut files = BTreeSet::new();
-    for dep_file in fs::read_dir(&deps).unwrap().map(|entry| entry.unwrap().path()) {
-        let name = dep_file.file_name().unwrap().to_string_lossy();
-        let package = name.split('-').next().unwrap().replace('_', "-");
-        if !PUBLIC.contains(&package.as_str()) || !name.ends_with(".d") {
-            continue;
-        }
+    let outputs = PUBLIC.iter().flat_map(|package| artifacts::of_package(package).unwrap());
+    for dep_file in outputs.filter(|file| file.extension().is_some_and(|end| end == "d")) {
         // "OUTPUT: FILE FILE", then a line for each other output and each file.
         let text = fs::read_to_string(&dep_file).unwrap().replace("\\ ", "\0");
         // Only library builds count: unit tests and lints read extra files that need not be packaged.
@@ -40,7 +34,8 @@ fn build_inputs() -> BTreeSet<PathBuf> {
         files.extend(inputs.split(' ').map(|file| root.join(file.replace('\0', " "))));
     }
     // Stale dep-info files may list deleted sources.
-    files.retain(|file| !file.starts_with(deps.parent().unwrap()) && file.exists());
+    let generated = artifacts::profile_dir().unwrap();
+    files.retain(|file| !file.starts_with(&generated) && file.exists());
     files
 }
 

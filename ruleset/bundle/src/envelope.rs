@@ -64,7 +64,7 @@ impl Envelope {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(self.manifest.len() + self.signatures.len() * 80 + 16);
         bytes.push(ENVELOPE_FORMAT);
-        bytes.extend(postcard::to_stdvec(self).unwrap_or_default());
+        bytes.extend(postcard::to_vec(self).unwrap_or_default());
         bytes
     }
 

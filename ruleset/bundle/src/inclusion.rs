@@ -51,7 +51,7 @@ impl Hasher for Blake3 {
 
 fn leaf(entry: &FragmentEntry) -> [u8; 32] {
     // Serializing this plain struct cannot fail. If it did, the empty leaf would match no entry.
-    Blake3::hash(&postcard::to_stdvec(entry).unwrap_or_default())
+    Blake3::hash(&postcard::to_vec(entry).unwrap_or_default())
 }
 
 fn bind_count(tree_root: [u8; 32], count: u64) -> Digest {

@@ -69,7 +69,7 @@ impl Manifest {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         // Serializing plain data into a vector cannot fail.
-        postcard::to_stdvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     /// Reads what [`Manifest::encode`] wrote, checking size, format, canonical form and
@@ -85,7 +85,7 @@ impl Manifest {
                 max: MANIFEST_BYTES_MAX as u64,
             });
         }
-        let malformed = |error: postcard::Error| BundleError::Malformed {
+        let malformed = |error: postcard::DeserializerError<_, _>| BundleError::Malformed {
             what: SUBJECT,
             reason: error.to_string(),
         };

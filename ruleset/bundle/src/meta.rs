@@ -292,7 +292,7 @@ impl Segments {
 pub fn context_hash(schema: &Schema, timers: &Timers) -> Digest {
     let timers: Vec<&str> = timers.timers.iter().map(|timer| timer.name.as_str()).collect();
     let shape = (&schema.context, &schema.enums, &schema.triggers, &schema.counters, timers);
-    let bytes = postcard::to_stdvec(&shape).unwrap_or_default();
+    let bytes = postcard::to_vec(&shape).unwrap_or_default();
     Digest::derive("cairn 2026 context schema v1", &[&bytes])
 }
 
@@ -305,7 +305,7 @@ pub trait Segment: Serialize + DeserializeOwned {
     #[must_use]
     fn encode(&self) -> Vec<u8> {
         // Serializing plain data into a vector cannot fail.
-        postcard::to_extend(self, vec![FORMAT]).unwrap_or_default()
+        postcard::serialize_with_flavor(self, vec![FORMAT]).unwrap_or_default()
     }
 
     /// Decodes a segment, consuming all of `bytes`.

@@ -83,6 +83,6 @@ pub fn schema_hash<'a>(
         (label.name, label.cluster, values.collect::<Vec<_>>())
     });
     // Serialising into a growing vector fails only for types without a known length.
-    let bytes = postcard::to_stdvec(&(context_hash, params, labels.collect::<Vec<_>>()));
+    let bytes = postcard::to_vec(&(context_hash, params, labels.collect::<Vec<_>>()));
     Digest::derive(DOMAIN, &[&bytes.unwrap_or_default()])
 }

@@ -93,13 +93,6 @@ const INVALID_REQUEST: i32 = lsp_server::ErrorCode::InvalidRequest as i32;
 pub(super) fn write(to: &mut impl Write, message: &Message) -> io::Result<()> {
     let mut value = serde_json::to_value(message)?;
     value["jsonrpc"] = json!("2.0");
-    // A response without an error has a result, `null` included.
-    if let Message::Response(response) = message
-        && response.error.is_none()
-        && response.result.is_none()
-    {
-        value["result"] = json!(null);
-    }
     write_value(to, &value)
 }
 

@@ -139,7 +139,7 @@ impl<'a> Session<'a> {
         literal::string(self.text(at))
     }
 
-    pub(crate) fn children(&self, at: At) -> SmallVec<[At; 8]> {
+    pub(crate) fn children(&self, at: At) -> SmallVec<At, 8> {
         let children = self.file(at).tree.children(at.node);
         children.map(|node| At { file: at.file, node }).collect()
     }

@@ -56,9 +56,12 @@ impl Setting {
     /// Returns the values that can be edited separately: a row's cells by column, or else the attributes.
     pub(super) fn fields(&self) -> BTreeMap<&str, &str> {
         match &self.0[..] {
-            [("cells", _), pairs @ ..] => {
-                pairs.chunks_exact(2).map(|pair| (&*pair[0].1, &*pair[1].1)).collect()
-            }
+            [("cells", _), pairs @ ..] => pairs
+                .as_chunks()
+                .0
+                .iter()
+                .map(|[(_, name), (_, value)]| (&**name, &**value))
+                .collect(),
             all => all.iter().map(|(name, value)| (*name, &**value)).collect(),
         }
     }

@@ -228,7 +228,7 @@ fn limits_hold_at_n_and_n_plus_one() {
 fn oversized_counts_are_rejected() {
     let manifest = small().0;
     let bytes = manifest.encode();
-    let head = postcard::to_stdvec(&(
+    let head = postcard::to_vec(&(
         manifest.format,
         &manifest.ruleset,
         &manifest.version,
@@ -241,7 +241,7 @@ fn oversized_counts_are_rejected() {
     assert_eq!(bytes[head.len()], 4, "the count of fragments");
     for count in [FRAGMENTS_MAX as u64 + 1, u64::from(u32::MAX), u64::MAX] {
         let mut forged = head.clone();
-        forged.extend(postcard::to_stdvec(&count).unwrap());
+        forged.extend(postcard::to_vec(&count).unwrap());
         forged.extend(&bytes[head.len() + 1..]);
         assert!(matches!(Manifest::decode(&forged), Err(BundleError::Malformed { .. })));
     }

@@ -253,7 +253,7 @@ impl Report {
     /// Appends the whole frame.
     pub fn write(&self, out: &mut Vec<u8>) {
         // Plain data in a growing vector cannot fail to serialise.
-        let body = postcard::to_extend(self, vec![FORMAT]).unwrap_or_default();
+        let body = postcard::serialize_with_flavor(self, vec![FORMAT]).unwrap_or_default();
         out.extend((body.len() as u32).to_le_bytes());
         out.extend(body);
     }
@@ -279,7 +279,7 @@ impl Input {
     /// The bytes for [`Batch::inputs`].
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     /// `None` if the bytes are malformed.

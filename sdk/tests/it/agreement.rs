@@ -40,8 +40,8 @@ fn crate_doc_example_works() {
     let program = lang::check(&sources(&root)).program.unwrap();
     let version = Arc::new(Version::open(1, image_of(&build(&program))).unwrap());
     let mut context = Context::for_trigger(&version, "boss_kill").unwrap();
-    for pair in quoted.chunks_exact(2) {
-        context.set_text(pair[0], pair[1]).unwrap();
+    for [name, text] in quoted.as_chunks().0 {
+        context.set_text(name, text).unwrap();
     }
     context.seed(7).player(1).now_ms(1_700_000_000_000).unwrap();
     let mut outcome = Outcome::new();

@@ -7,6 +7,7 @@
 //! It depends on no other Cairn crate, so the tests of every crate can use it.
 
 mod args;
+pub mod artifacts;
 pub mod blocking;
 mod capture;
 mod cli;

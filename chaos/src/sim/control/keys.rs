@@ -170,7 +170,7 @@ impl KeyList {
     }
 
     pub(super) fn notice(&self) -> Notice {
-        Notice { kind: Notice::KEYS, body: postcard::to_stdvec(self).unwrap_or_default().into() }
+        Notice { kind: Notice::KEYS, body: postcard::to_vec(self).unwrap_or_default().into() }
     }
 
     pub(super) fn of(notice: &Notice) -> Option<KeyList> {

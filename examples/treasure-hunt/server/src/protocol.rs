@@ -27,7 +27,7 @@ pub enum Input {
 
 /// Accepts player connections forever.
 pub async fn accept(listener: TcpListener, inputs: mpsc::Sender<Input>) {
-    for player in 1.. {
+    for player in 1..u64::MAX {
         let Ok((stream, _)) = listener.accept().await else {
             // Out of file descriptors: wait for a player to leave.
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;

@@ -120,10 +120,10 @@ impl From<Cursor> for Encoded {
         let waits: Waits = waits.filter(|(_, waited_s)| *waited_s > 0).collect();
         if extension != Extension::default() || !waits.is_empty() {
             // Serialising into memory cannot fail.
-            let mut bytes =
-                postcard::to_extend(&extension, vec![EXTENSION_FORMAT]).unwrap_or_default();
+            let mut bytes = postcard::serialize_with_flavor(&extension, vec![EXTENSION_FORMAT])
+                .unwrap_or_default();
             if !waits.is_empty() {
-                bytes = postcard::to_extend(&waits, bytes).unwrap_or_default();
+                bytes = postcard::serialize_with_flavor(&waits, bytes).unwrap_or_default();
             }
             bytes.resize(bytes.len().next_multiple_of(4), 0);
             let words = bytes.as_chunks().0.iter();
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn five_hundred_publishers_fit_a_uri() {
         for publishers in [HINTED_ENTRIES_MAX as u32, 500] {
-            let bytes = postcard::to_stdvec(&annotated_cursor(publishers)).unwrap();
+            let bytes = postcard::to_vec(&annotated_cursor(publishers)).unwrap();
             assert!(bytes.len() * 4 / 3 < 8_192, "{} bytes", bytes.len());
             let mut cursor: Cursor = postcard::from_bytes(&bytes).unwrap();
             assert_eq!(cursor.len(), publishers as usize);
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     fn the_extension_matches_its_golden_file_and_adds_no_pairs() {
         let cursor = annotated_cursor(3);
-        let bytes = bytes::Bytes::from(postcard::to_stdvec(&cursor).unwrap());
+        let bytes = bytes::Bytes::from(postcard::to_vec(&cursor).unwrap());
         assert_eq!(format!("{bytes:x}\n"), include_str!("../../golden/cursor-extension-1.hex"));
         assert_eq!(postcard::from_bytes(&bytes), Ok(cursor));
         let (Encoded { groups, .. }, rest) = postcard::take_from_bytes(&bytes).unwrap();
@@ -180,7 +180,7 @@ mod tests {
     fn waits_match_their_golden_file() {
         let entry = Entry { seq: 5, waited_s: 70, implies: Implies::ANY, ..Entry::default() };
         let cursor = Cursor { entries: [((2, 9), entry)].into(), ..Cursor::new() };
-        let bytes = bytes::Bytes::from(postcard::to_stdvec(&cursor).unwrap());
+        let bytes = bytes::Bytes::from(postcard::to_vec(&cursor).unwrap());
         assert_eq!(format!("{bytes:x}\n"), include_str!("../../golden/cursor-waits.hex"));
         assert_eq!(postcard::from_bytes(&bytes), Ok(cursor));
     }

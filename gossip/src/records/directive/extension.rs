@@ -123,7 +123,7 @@ impl Extensions {
 
 fn field(tag: u16, value: Option<impl Serialize>) -> Option<(u16, Bytes)> {
     // Serialising these types into memory cannot fail.
-    Some((tag, postcard::to_stdvec(&value?).unwrap_or_default().into()))
+    Some((tag, postcard::to_vec(&value?).unwrap_or_default().into()))
 }
 
 fn value<T: DeserializeOwned>(subject: &'static str, bytes: &[u8]) -> Result<T, Fault> {

@@ -105,8 +105,8 @@ impl Policy {
             self.strategy.as_ref().map(|strategy| strategy.limits.clone()).unwrap_or_default();
         let fields = Extensions { limits, ..Extensions::default() }.encode();
         let encoded = match fields.is_empty() {
-            true => postcard::to_stdvec(&Policy { format: POLICY_FORMAT, ..self.clone() }),
-            false => postcard::to_stdvec(&(
+            true => postcard::to_vec(&Policy { format: POLICY_FORMAT, ..self.clone() }),
+            false => postcard::to_vec(&(
                 Policy { format: EXTENDED_POLICY_FORMAT, ..self.clone() },
                 fields,
             )),

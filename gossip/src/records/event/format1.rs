@@ -3,7 +3,10 @@
 //! Its stream incarnations were numbered from 1 and had no epochs; they map to [`Incarnation`]s of epoch
 //! 0.
 
+use std::convert::Infallible;
+
 use bytes::Bytes;
+use postcard::{DeserializerError, UnexpectedEnd};
 use serde::Deserialize;
 
 use crate::causality::vector::VersionVector;
@@ -69,7 +72,9 @@ pub struct OldSignedBatch {
 }
 
 /// Decodes only the stream and the first sequence number of a batch.
-pub(crate) fn peek(body: &[u8]) -> Result<(Stream, u64), postcard::Error> {
+pub(crate) fn peek(
+    body: &[u8],
+) -> Result<(Stream, u64), DeserializerError<UnexpectedEnd, Infallible>> {
     let ((stream, first_seq), _) = postcard::take_from_bytes::<(OldStream, u64)>(body)?;
     Ok((stream.into(), first_seq))
 }

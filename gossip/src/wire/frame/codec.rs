@@ -50,7 +50,7 @@ impl Frame {
         let fields = header.len() - 1;
         // postcard writes the kind first, so it temporarily takes the header's last byte.
         let last = header.pop().unwrap_or_default();
-        let mut bytes = postcard::to_extend(&self.body, header).map_err(|error| {
+        let mut bytes = postcard::serialize_with_flavor(&self.body, header).map_err(|error| {
             FrameError::Malformed { kind: 0, actual_bytes: 0, reason: error.to_string() }
         })?;
         let kind = std::mem::replace(&mut bytes[fields], last);

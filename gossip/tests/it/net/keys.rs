@@ -21,9 +21,9 @@ pub(crate) fn sign(key: &[u8; 32], body: &[u8]) -> Signature {
 
 /// Signs a notice. Every kind carries an epoch, whose number is the notice's order.
 pub(crate) fn notice(kind: u8, epoch: Epoch) -> Notice {
-    let (key, body) = ([9; 32], postcard::to_stdvec(&epoch).unwrap());
+    let (key, body) = ([9; 32], postcard::to_vec(&epoch).unwrap());
     let signed = Signed { signature: sign(&key, &body), key, body: body.into() };
-    Notice { kind, body: postcard::to_stdvec(&signed).unwrap().into() }
+    Notice { kind, body: postcard::to_vec(&signed).unwrap().into() }
 }
 
 impl Sign for Keys {

@@ -628,7 +628,7 @@ fn seal(seed: u8, contents: &[Bytes]) -> (BundleHead, Vec<BlobRef>, Bytes) {
             length_bytes: u32::try_from(content.len()).unwrap(),
         })
         .collect();
-    let envelope = Bytes::from(postcard::to_stdvec(&blobs).unwrap());
+    let envelope = Bytes::from(postcard::to_vec(&blobs).unwrap());
     let mut head = BundleHead {
         bundle: BundleRef {
             digest: bundle_digest(&envelope),

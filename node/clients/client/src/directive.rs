@@ -42,7 +42,7 @@ pub async fn prepare(
     let directive =
         change.directive(current, author, signer.delegation(client, &change.target).await?)?;
     let signed = identity::sign_directive(&directive, &signer.key).map_err(over_limit)?;
-    let body = postcard::to_stdvec(&signed)
+    let body = postcard::to_vec(&signed)
         .map_err(|error| Failure::internal(format!("cannot encode the directive: {error}")))?;
     Ok(Prepared {
         channel: current.channel.clone(),

@@ -15,7 +15,8 @@ pub const CURSOR_CHARS_MAX: usize = 512 << 10;
 /// Encodes a cursor as base64url, which is safe in paths, queries and headers.
 pub fn encode(cursor: &Cursor) -> String {
     // Encoding into memory cannot fail, and `decode` would reject the empty fallback.
-    URL_SAFE_NO_PAD.encode(postcard::to_extend(cursor, vec![FORMAT]).unwrap_or_default())
+    URL_SAFE_NO_PAD
+        .encode(postcard::serialize_with_flavor(cursor, vec![FORMAT]).unwrap_or_default())
 }
 
 /// Decodes a cursor. Fails with 400 if it is malformed, and 413 if it is too long.

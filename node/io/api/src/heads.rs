@@ -27,6 +27,6 @@ pub async fn read(State(api): State<Api>, Path(digest): Path<Digest>) -> Result<
         .into_iter()
         .find(|head| head.bundle.digest == digest)
         .ok_or_else(|| stored::unknown_version(digest.to_string()))?;
-    let bytes = postcard::to_stdvec(&head).map_err(|error| corrupt(error.to_string()))?;
+    let bytes = postcard::to_vec(&head).map_err(|error| corrupt(error.to_string()))?;
     Ok(([(CONTENT_TYPE, "application/octet-stream")], bytes).into_response())
 }

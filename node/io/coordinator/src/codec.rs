@@ -22,7 +22,8 @@ pub fn encode<T: Serialize>(label: &str, record: &T) -> Result<Vec<u8>, Coordina
         limit_bytes: RECORD_BYTES_MAX,
     };
     // Serializing into a vector can fail only by running out of memory.
-    let bytes = postcard::to_extend(record, vec![FORMAT]).map_err(|_| too_large(usize::MAX))?;
+    let bytes =
+        postcard::serialize_with_flavor(record, vec![FORMAT]).map_err(|_| too_large(usize::MAX))?;
     if bytes.len() > RECORD_BYTES_MAX {
         return Err(too_large(bytes.len()));
     }

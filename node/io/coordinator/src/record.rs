@@ -29,7 +29,7 @@ impl From<&BundleHead> for VersionRecord {
             digest: head.bundle.digest,
             envelope_bytes: head.bundle.envelope_bytes,
             published_ms: head.published_ms,
-            head: postcard::to_stdvec(head).unwrap_or_default(),
+            head: postcard::to_vec(head).unwrap_or_default(),
         }
     }
 }

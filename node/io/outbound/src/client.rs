@@ -34,7 +34,7 @@ pub async fn plain_request(
 }
 
 fn trust_nobody() -> ClientConfig {
-    ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
+    ClientConfig::builder_with_provider(crate::tls::provider().into())
         .with_safe_default_protocol_versions()
         .expect("ring supports the default TLS versions")
         .with_root_certificates(rustls::RootCertStore::empty())

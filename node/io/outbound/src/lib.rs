@@ -9,5 +9,5 @@ pub mod gate;
 mod http;
 pub mod prometheus;
 pub mod settings;
-mod tls;
+pub mod tls;
 pub mod webhook;

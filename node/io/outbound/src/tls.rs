@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -12,9 +13,18 @@ use rustls::{
     SignatureScheme,
 };
 
+/// The cryptography of outbound TLS connections.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but builds quickly for every target"
+)]
+pub fn provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Returns a configuration that trusts `ca_file`, or else the system's certificate authorities.
 pub(crate) fn config(ca_file: Option<&str>) -> Result<ClientConfig, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(provider());
     let builder = ClientConfig::builder_with_provider(provider.clone());
     let builder =
         builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;

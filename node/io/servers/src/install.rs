@@ -84,7 +84,8 @@ impl Install<'_> {
         };
         let mut moved_to = None;
         if update == Update::BackUpAndApply {
-            moved_to = Some(self.back_up(path, found)?).filter(|_| found.digest().is_none());
+            let backup = self.back_up(path, found)?;
+            moved_to = found.digest().is_none().then_some(backup);
             entry.mark_disposable(found.digest());
         }
         let original = entry.original.as_ref().and_then(|(backup, mode)| {

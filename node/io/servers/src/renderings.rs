@@ -35,7 +35,7 @@ pub(crate) fn retain(home: &Root, version: Digest, files: &[Rendered]) -> Result
         size += files.iter().map(|file| file.path.len() + file.bytes.len()).sum::<usize>();
         size <= BYTES_MAX
     });
-    let bytes = postcard::to_stdvec(&(FORMAT, list.collect::<Vec<_>>())).expect("plain data");
+    let bytes = postcard::to_vec(&(FORMAT, list.collect::<Vec<_>>())).expect("plain data");
     home.replace(PATH, &bytes[..], Access::PRIVATE)
 }
 

@@ -25,7 +25,8 @@ pub(super) enum DecodeError {
 
 /// Encodes a record. Fails only if memory runs out: no stored type has a map of unknown length.
 pub(super) fn encode<T: Serialize>(format: u8, record: &T) -> Result<Vec<u8>, String> {
-    let mut bytes = postcard::to_io(record, vec![0; HEADER_BYTES]).map_err(|e| e.to_string())?;
+    let mut bytes = postcard::serialize_with_flavor(record, vec![0; HEADER_BYTES])
+        .map_err(|e| e.to_string())?;
     bytes[0] = format;
     let sum = checksum(&bytes[HEADER_BYTES..]);
     bytes[1..HEADER_BYTES].copy_from_slice(&sum);

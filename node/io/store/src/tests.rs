@@ -86,7 +86,7 @@ fn record(generation: u8) -> ChannelRecord {
 fn bundle(content: &[u8]) -> (BundleHead, Bytes, BlobRef) {
     let length_bytes = content.len() as u32;
     let blob = BlobRef { digest: Digest::of(content), length_bytes };
-    let envelope = Bytes::from(postcard::to_stdvec(&vec![blob]).unwrap());
+    let envelope = Bytes::from(postcard::to_vec(&vec![blob]).unwrap());
     let head = BundleHead {
         bundle: BundleRef {
             digest: Digest::of(&envelope),

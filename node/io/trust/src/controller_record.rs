@@ -18,7 +18,7 @@ impl Kind {
     pub(crate) fn sign(&self, body: Bytes, controller: &SecretKey) -> Bytes {
         let signature = Signature(controller.sign(self.domain, &body).bytes);
         let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
-        postcard::to_stdvec(&signed).unwrap_or_default().into()
+        postcard::to_vec(&signed).unwrap_or_default().into()
     }
 
     /// Decodes the envelope without checking its signature.

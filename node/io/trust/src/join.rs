@@ -3,6 +3,8 @@
 //! Format 1 is `cairn-join-1.`, then URL-safe Base64 of a postcard record and its checksum. Readers ignore
 //! appended fields. The string contains the cluster secret, and no signing key.
 
+use std::convert::Infallible;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cairn_bundle::key::PublicKey;
@@ -68,8 +70,10 @@ struct Record<'a> {
 
 impl JoinString {
     /// Returns the string, with a final newline.
-    pub fn encode(&self) -> Result<Zeroizing<String>, postcard::Error> {
-        let mut bytes = Zeroizing::new(postcard::to_stdvec(&Record {
+    pub fn encode(
+        &self,
+    ) -> Result<Zeroizing<String>, postcard::SerializerError<Infallible, Infallible>> {
+        let mut bytes = Zeroizing::new(postcard::to_vec(&Record {
             fleet: self.fleet,
             root: self.keyring.root().to_bytes(),
             key_list: &self.keyring.signed().encode(),

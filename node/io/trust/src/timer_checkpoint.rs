@@ -42,7 +42,9 @@ impl TimerCheckpoint {
     /// Encodes the checkpoint as a format byte followed by postcard.
     fn encode(&self) -> Bytes {
         // Serializing into memory cannot fail.
-        Bytes::from(postcard::to_extend(self, vec![CHECKPOINT_FORMAT]).unwrap_or_default())
+        Bytes::from(
+            postcard::serialize_with_flavor(self, vec![CHECKPOINT_FORMAT]).unwrap_or_default(),
+        )
     }
 
     /// Decodes a checkpoint without verifying it. Ignores trailing fields added by later releases.
@@ -80,7 +82,8 @@ impl TimerCheckpoint {
 
 /// Encodes and signs a channel's checkpoint for etcd.
 pub fn sign_progress(channel: &str, progress: &Progress, controller: &SecretKey) -> Bytes {
-    let body = postcard::to_extend(&(channel, progress), vec![PROGRESS_FORMAT]).unwrap_or_default();
+    let body = postcard::serialize_with_flavor(&(channel, progress), vec![PROGRESS_FORMAT])
+        .unwrap_or_default();
     PROGRESS.sign(body.into(), controller)
 }
 

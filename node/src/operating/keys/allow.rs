@@ -86,7 +86,7 @@ pub(super) fn run(args: &AllowArgs, format: Format) -> Result<Exit, Failure> {
         directory::secret(&args.dir, Role::Operator).map_err(|error| to_failure(&error))?;
     let signed = identity::sign_policy(&policy, &operator)
         .map_err(|fault| Failure::usage(fault.to_string()).hint("name fewer channels"))?;
-    let bytes = postcard::to_stdvec(&signed)
+    let bytes = postcard::to_vec(&signed)
         .map_err(|error| Failure::internal(format!("cannot encode the policy: {error}")))?;
     let file = args.out.display().to_string();
     fs::write(&args.out, bytes).map_err(|error| {

@@ -168,7 +168,7 @@ fn policy(
         directory::secret(&keys.path, Role::Operator).map_err(|error| to_failure(&error))?;
     let signed = identity::sign_policy(&policy, &operator)
         .map_err(|fault| Failure::usage(fault.to_string()).hint("name fewer channels"))?;
-    postcard::to_stdvec(&signed)
+    postcard::to_vec(&signed)
         .map_err(|error| Failure::internal(format!("cannot encode the policy: {error}")))
 }
 

@@ -139,7 +139,7 @@ impl Draft {
             files: files.iter().map(file).collect(),
         };
         catalog.check()?;
-        let catalog = postcard::to_stdvec(&catalog).or_else(|error| invalid(error.to_string()))?;
+        let catalog = postcard::to_vec(&catalog).or_else(|error| invalid(error.to_string()))?;
         let length = (catalog.len() as u32).to_le_bytes();
         let mut parts: Vec<&[u8]> = vec![&[FORMAT], &length, &catalog];
         parts.extend(self.params.values().map(|(_, bytes)| bytes.as_slice()));

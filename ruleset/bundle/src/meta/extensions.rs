@@ -121,9 +121,10 @@ impl LootExtensions {
 fn encode_segment<T: Serialize, B: Serialize>(segment: &T, extensions: Option<&B>) -> Vec<u8> {
     // See `Segment::encode` for why neither can fail.
     match extensions {
-        None => postcard::to_extend(segment, vec![FORMAT]).unwrap_or_default(),
+        None => postcard::serialize_with_flavor(segment, vec![FORMAT]).unwrap_or_default(),
         Some(extensions) => {
-            postcard::to_extend(&(segment, extensions), vec![BESIDE_FORMAT]).unwrap_or_default()
+            postcard::serialize_with_flavor(&(segment, extensions), vec![BESIDE_FORMAT])
+                .unwrap_or_default()
         }
     }
 }
@@ -152,7 +153,8 @@ impl Segment for LootTables {
         let extensions = LootExtensions::of(&self.tables);
         if self.tables.iter().any(TableDef::is_extended) {
             let format = vec![EXTENDED_LOOT_FORMAT];
-            return postcard::to_extend(&(self, extensions), format).unwrap_or_default();
+            return postcard::serialize_with_flavor(&(self, extensions), format)
+                .unwrap_or_default();
         }
         encode_segment(self, (!extensions.is_empty()).then_some(&extensions))
     }

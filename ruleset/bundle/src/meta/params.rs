@@ -121,8 +121,8 @@ impl Segment for Params {
     fn encode(&self) -> Vec<u8> {
         // See `Segment::encode` for why neither can fail.
         match self.overrides.is_empty() {
-            true => postcard::to_extend(&self.values, vec![FORMAT]).unwrap_or_default(),
-            false => postcard::to_extend(self, vec![PARAMS_FORMAT]).unwrap_or_default(),
+            true => postcard::serialize_with_flavor(&self.values, vec![FORMAT]).unwrap_or_default(),
+            false => postcard::serialize_with_flavor(self, vec![PARAMS_FORMAT]).unwrap_or_default(),
         }
     }
 
@@ -215,7 +215,7 @@ mod tests {
         }
         // The override format with no overrides, then an overlong varint.
         let plain = Params { values: vec![1], ..Params::default() };
-        let bytes = postcard::to_extend(&plain, vec![PARAMS_FORMAT]).unwrap();
+        let bytes = postcard::serialize_with_flavor(&plain, vec![PARAMS_FORMAT]).unwrap();
         assert!(matches!(Params::decode(&bytes), Err(MetaError::Malformed { .. })));
         let bytes = sample().encode();
         let longer = [&bytes[..1], &[0x83, 0], &bytes[2..]].concat();
@@ -247,7 +247,7 @@ mod tests {
 
         // An oversized length prefix is rejected before allocation.
         let mut claimed = vec![PARAMS_FORMAT, 0];
-        claimed.extend(postcard::to_stdvec(&u32::MAX).unwrap());
+        claimed.extend(postcard::to_vec(&u32::MAX).unwrap());
         assert!(matches!(Params::decode(&claimed), Err(MetaError::Malformed { .. })));
     }
 }

@@ -37,7 +37,7 @@ impl Approvals {
     pub(super) fn encode(&self) -> Vec<u8> {
         match *self == Approvals::default() {
             true => Vec::new(),
-            false => postcard::to_stdvec(&(TAG, self)).unwrap_or_default(),
+            false => postcard::to_vec(&(TAG, self)).unwrap_or_default(),
         }
     }
 

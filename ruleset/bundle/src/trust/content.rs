@@ -234,7 +234,7 @@ impl Draft {
             entries: entries.collect(),
             revoked: revoked.collect(),
         };
-        [postcard::to_stdvec(&list).unwrap_or_default(), self.approvals.encode()].concat()
+        [postcard::to_vec(&list).unwrap_or_default(), self.approvals.encode()].concat()
     }
 
     /// Decodes a list without validating its contents.
@@ -300,7 +300,7 @@ struct Part {
 
 impl Part {
     fn of<T: Serialize>(value: &T) -> Part {
-        let fields = postcard::to_stdvec(value).unwrap_or_default();
+        let fields = postcard::to_vec(value).unwrap_or_default();
         Part { format: PART_FORMAT, fields }
     }
 

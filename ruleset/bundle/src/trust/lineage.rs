@@ -171,7 +171,7 @@ impl Lineage {
     fn statement(&self, count: usize) -> Vec<u8> {
         let history: Vec<_> = self.changes[..count].iter().map(Change::payload).collect();
         // Serializing into memory cannot fail.
-        postcard::to_stdvec(&(self.origin, history)).unwrap_or_default()
+        postcard::to_vec(&(self.origin, history)).unwrap_or_default()
     }
 
     pub(super) fn check(&self) -> Result<(), RootError> {

@@ -45,7 +45,7 @@ impl SignedKeyList {
         if list.entries.iter().any(|entry| entry.roles.contains(&Role::Bridge)) {
             return Err(TrustError::malformed("the bridge role requires key list format 2"));
         }
-        let list = postcard::to_stdvec(list).map_err(TrustError::malformed)?;
+        let list = postcard::to_vec(list).map_err(TrustError::malformed)?;
         SignedKeyList::seal(KEY_LIST_FORMAT, root, list)
     }
 
@@ -64,7 +64,7 @@ impl SignedKeyList {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = vec![self.format];
-        bytes.extend(postcard::to_stdvec(&self.signed).unwrap_or_default());
+        bytes.extend(postcard::to_vec(&self.signed).unwrap_or_default());
         bytes
     }
 

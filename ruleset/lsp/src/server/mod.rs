@@ -150,7 +150,7 @@ impl Server {
             Err(RpcError { code: ErrorCode::ServerNotInitialized, message })
         };
         fx.send.push(match result {
-            Ok(value) => Response { id, result: Some(value), error: None }.into(),
+            Ok(value) => Response { id, response_result: Ok(value) }.into(),
             Err(error) => error_response(id, error.code, error.message),
         });
         fx

@@ -181,7 +181,7 @@ impl Server {
             value
         });
         fx.send.push(match response {
-            Ok(value) => Response { id, result: Some(value), error: None }.into(),
+            Ok(value) => Response { id, response_result: Ok(value) }.into(),
             Err(error) => error_response(id, error.code, error.message),
         });
     }

@@ -242,7 +242,7 @@ fn library_stays_loaded_after_dlclose() {
     }
     const RTLD_NOW: i32 = 2;
     const RTLD_NOLOAD: i32 = 4;
-    let file = std::env::current_exe().unwrap().with_file_name("libcairn_c.so");
+    let file = cairn_harness::artifacts::c_library("so").unwrap();
     let file = CString::new(file.to_str().unwrap()).unwrap();
     // SAFETY: The path is NUL-terminated, and `dlclose` gets the handle from `dlopen`.
     unsafe {

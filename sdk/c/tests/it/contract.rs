@@ -12,7 +12,7 @@ fn run(part: &str) -> String {
     let state = live_state_dir(image());
     let kills = cairn_sdk::kills::encode("cases/dev", &Kills::new(["greeting".to_owned()]));
     std::fs::write(state.path().join("kills"), kills).unwrap();
-    let library = std::env::current_exe().unwrap().with_file_name("libcairn_c.so");
+    let library = cairn_harness::artifacts::c_library("so").unwrap();
     // The library's soname.
     std::os::unix::fs::symlink(library, state.path().join("libcairn.so")).unwrap();
     let game = state.path().join("game");

@@ -47,7 +47,7 @@ pub(super) fn outputs(bytes: &[u8]) -> Result<Vec<Output>, String> {
         }
         let (slots, tail) = rest.split_at_checked(count as usize * 8).ok_or_else(truncated)?;
         rest = tail;
-        let slots = slots.chunks_exact(8).filter_map(|word| word.try_into().ok());
+        let slots = slots.as_chunks().0.iter().copied();
         found.push(Some(slots.map(i64::from_le_bytes).collect()));
     }
     Ok(found)

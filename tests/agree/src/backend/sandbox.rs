@@ -9,7 +9,7 @@ use wasmtime::{Engine, Instance, Module, Store};
 use crate::case::{Case, Output};
 
 fn slots(bytes: &[u8]) -> Vec<i64> {
-    let words = bytes.chunks_exact(8).filter_map(|word| word.try_into().ok());
+    let words = bytes.as_chunks().0.iter().copied();
     words.map(i64::from_le_bytes).collect()
 }
 

@@ -69,12 +69,8 @@ async fn no_node_serves_the_version_of_another_rule_set() -> Result<()> {
     )?;
     let request =
         Request::new(&format!("http://{}", cluster.api(0)?), &format!("POST /v1/channels/{PROD}"));
-    let refusal = request
-        .header("if-match", &expected)
-        .body(postcard::to_stdvec(&signed)?)
-        .send()
-        .await?
-        .text();
+    let refusal =
+        request.header("if-match", &expected).body(postcard::to_vec(&signed)?).send().await?.text();
     ensure!(refusal.contains("does not belong to the rule set of hunt/prod"), "{refusal}");
 
     // An older controller admits it.

@@ -25,7 +25,7 @@ async fn cluster_with_game() -> Result<Cluster> {
 /// Runs `ending.c` on node-1 to its end.
 async fn play(cluster: &Cluster, program: &str, how: &str, status: i32) -> Result<()> {
     let mut game = Command::new(cluster.path("ending"));
-    game.arg(std::env::current_exe()?.with_file_name("libcairn_c.so")).arg(cluster.path("node-1"));
+    game.arg(cairn_harness::artifacts::c_library("so")?).arg(cluster.path("node-1"));
     game.args([PROD, how, &status.to_string()]).env("CAIRN_PROGRAM", program);
     await_games(cluster, 0).await?;
     let mut game = game.stdin(Stdio::piped()).kill_on_drop(true).spawn()?;

@@ -216,7 +216,7 @@ fn rust_delivers_exactly_once() -> Result<()> {
 fn c_delivers_exactly_once() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let (folder, workspace) = (folder.path(), Path::new(WORKSPACE));
-    let library = std::env::current_exe()?.with_file_name("libcairn_c.so");
+    let library = cairn_harness::artifacts::c_library("so")?;
     std::os::unix::fs::symlink(library, folder.join("libcairn.so"))?;
     let mut compile = Command::new(std::env::var_os("CC").unwrap_or_else(|| "cc".into()));
     compile.current_dir(folder).args(["-std=c99", "-Wall", "-Wextra", "-Wpedantic", "-Werror"]);

@@ -67,8 +67,7 @@ impl Project {
 
     /// Builds an SDK package from the library under test, in the project's folder.
     pub(super) fn package(&self, kind: &str) -> Result<()> {
-        let tests = std::env::current_exe()?;
-        let library = tests.parent().context("a folder")?.join("libcairn_c.so");
+        let library = cairn_harness::artifacts::c_library("so")?;
         let mut package = Command::new("cargo");
         package.current_dir(WORKSPACE).args(["xtask", "package", "games", kind, "--library"]);
         run(package.arg(library).arg("--into").arg(self.path())).map(drop)

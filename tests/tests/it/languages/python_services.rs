@@ -5,7 +5,7 @@ use std::process::Command;
 use anyhow::Result;
 use cairn_harness::{Cli, slot};
 
-use super::services::{CHANNEL, built, fleet, roll_out};
+use super::services::{CHANNEL, fleet, roll_out};
 use super::{Project, WORKSPACE, events, run, starter_rules, tools};
 use crate::control::fixture::{Cluster, assert_contains};
 
@@ -15,7 +15,10 @@ fn project() -> Result<Project> {
     let folders = ["sdk/python/src/cairn_game", "tests/tests/it/languages/python/."];
     let folders = folders.map(|folder| format!("{WORKSPACE}/{folder}"));
     run(Command::new("cp").arg("-R").args(folders).arg(project.path()))?;
-    std::fs::copy(built("libcairn_c.so")?, project.path().join("cairn_game/libcairn.so"))?;
+    std::fs::copy(
+        cairn_harness::artifacts::c_library("so")?,
+        project.path().join("cairn_game/libcairn.so"),
+    )?;
     Ok(project)
 }
 

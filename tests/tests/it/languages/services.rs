@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use cairn_harness::http::{self, Endpoint};
 use cairn_harness::{Cli, Process, TIMEOUT, slot};
 
@@ -171,7 +171,10 @@ fn a_static_go_service_runs_in_an_empty_root_file_system() -> Result<()> {
     let (root, library) = (project.path().join("root"), project.path().join("lib"));
     std::fs::create_dir(&root)?;
     std::fs::create_dir(&library)?;
-    std::os::unix::fs::symlink(built("libcairn_c.a")?, library.join("libcairn.a"))?;
+    std::os::unix::fs::symlink(
+        cairn_harness::artifacts::c_library("a")?,
+        library.join("libcairn.a"),
+    )?;
     let mut build = go_command(&project)?;
     build.env("CGO_CFLAGS", format!("-I{WORKSPACE}/sdk/c/include"));
     build.env("CGO_LDFLAGS", format!("-L{}", library.display()));
@@ -204,9 +207,4 @@ fn a_static_go_service_runs_in_an_empty_root_file_system() -> Result<()> {
         })
         .await
     })
-}
-
-/// Returns a library that was built with the tests.
-pub(super) fn built(name: &str) -> Result<PathBuf> {
-    Ok(std::env::current_exe()?.parent().context("a folder")?.join(name))
 }

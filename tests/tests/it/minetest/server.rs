@@ -41,7 +41,7 @@ impl Server {
 
         files::copy(Path::new(EXAMPLE).join("../../sdk/c/include"), host.join("sdk/include"));
         fs::create_dir(host.join("sdk/lib"))?;
-        let library = std::env::current_exe()?.with_file_name("libcairn_c.so");
+        let library = cairn_harness::artifacts::c_library("so")?;
         symlink(library, host.join("sdk/lib/libcairn.so"))?;
 
         let minetest = std::env::var_os("CAIRN_MINETEST")

@@ -271,7 +271,7 @@ fn read_bounded(from: impl Read) -> std::io::Result<String> {
 /// Decodes UTF-8, or UTF-16 with a byte order mark (BOM). Strips the BOM.
 pub(super) fn decode_text(bytes: Vec<u8>) -> std::io::Result<String> {
     let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        let units = bytes.as_chunks().0.iter().map(|&pair| unit(pair));
         char::decode_utf16(units).collect::<Result<String, _>>().ok()
     };
     let text = match bytes.as_slice() {

@@ -63,7 +63,7 @@ pub struct Plan<T> {
 
 pub(crate) fn encode(record: &impl Serialize) -> Bytes {
     // Serialising these types into memory cannot fail.
-    postcard::to_extend(record, vec![FORMAT]).unwrap_or_default().into()
+    postcard::serialize_with_flavor(record, vec![FORMAT]).unwrap_or_default().into()
 }
 
 /// Decodes a record, skipping the fields of later releases.

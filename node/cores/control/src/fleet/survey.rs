@@ -50,7 +50,7 @@ pub enum Reply {
 impl SurveyRequest {
     pub fn encode(&self) -> Vec<u8> {
         // Serialising these types into memory cannot fail.
-        postcard::to_stdvec(self).unwrap_or_default()
+        postcard::to_vec(self).unwrap_or_default()
     }
 
     /// Decodes a request. For one that this release does not support, the error is the reply to send.
@@ -63,12 +63,12 @@ impl Reply {
     /// Encodes the reply, repeatedly dropping the less significant half of its entries until it fits.
     pub fn encode(mut self) -> Vec<u8> {
         loop {
-            let bytes = postcard::to_stdvec(&self).unwrap_or_default();
+            let bytes = postcard::to_vec(&self).unwrap_or_default();
             if bytes.len() <= REPLY_BYTES_MAX {
                 return bytes;
             }
             self.halve();
-            if postcard::to_stdvec(&self).is_ok_and(|halved| halved.len() >= bytes.len()) {
+            if postcard::to_vec(&self).is_ok_and(|halved| halved.len() >= bytes.len()) {
                 self = Reply::Failed("its answer is too large".to_owned());
             }
         }

@@ -70,13 +70,16 @@ impl Saved {
         let has_hangs = hangs.iter().any(|hangs| *hangs != Hangs::default());
         let (saved, followers, bytes) = (&*self, &self.followers, vec![FORMAT]);
         let encoded = if has_hangs || !hang_alarms.is_empty() {
-            postcard::to_extend(&(saved, exits, alarms, followers, hangs, hang_alarms), bytes)
+            postcard::serialize_with_flavor(
+                &(saved, exits, alarms, followers, hangs, hang_alarms),
+                bytes,
+            )
         } else if !followers.is_empty() {
-            postcard::to_extend(&(saved, exits, alarms, followers), bytes)
+            postcard::serialize_with_flavor(&(saved, exits, alarms, followers), bytes)
         } else if has_exits || !alarms.is_empty() {
-            postcard::to_extend(&(saved, exits, alarms), bytes)
+            postcard::serialize_with_flavor(&(saved, exits, alarms), bytes)
         } else {
-            postcard::to_extend(saved, bytes)
+            postcard::serialize_with_flavor(saved, bytes)
         };
         // Serialising these types into memory cannot fail.
         encoded.unwrap_or_default()

@@ -38,8 +38,9 @@ impl Receipt {
     /// Encodes the receipt as a notice, signed with `sign`.
     pub fn notice(&self, sign: impl FnOnce(Bytes) -> Signed) -> Notice {
         // Serialising these types into memory cannot fail.
-        let signed = sign(postcard::to_extend(self, vec![FORMAT]).unwrap_or_default().into());
-        let body = postcard::to_extend(&signed, Vec::new()).unwrap_or_default().into();
+        let signed =
+            sign(postcard::serialize_with_flavor(self, vec![FORMAT]).unwrap_or_default().into());
+        let body = postcard::to_vec(&signed).unwrap_or_default().into();
         Notice { kind: Notice::RECEIPT, body }
     }
 

@@ -47,5 +47,5 @@ pub(super) trait Visitor<Key> {
 
 pub(super) fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
     // Serialising a report's types into memory cannot fail.
-    *bytes = postcard::to_extend(value, std::mem::take(bytes)).unwrap_or_default();
+    *bytes = postcard::serialize_with_flavor(value, std::mem::take(bytes)).unwrap_or_default();
 }

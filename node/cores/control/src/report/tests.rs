@@ -129,7 +129,7 @@ fn reports_of_earlier_and_later_releases_decode() {
     assert_eq!(Report::decode(&bytes).as_ref(), Some(&report));
     assert_eq!(with_entries(&report, b"\x7f\x05later"), report);
     let Report { name, channels, .. } = report;
-    let first = postcard::to_extend(&(&name, &channels), vec![FORMAT]).unwrap();
+    let first = postcard::serialize_with_flavor(&(&name, &channels), vec![FORMAT]).unwrap();
     assert_eq!(Report::decode(&first), Some(Report { name, channels, ..Report::default() }));
     assert_eq!(Report::decode(&[FORMAT + 1]), None);
 }
@@ -172,7 +172,8 @@ fn legacy_report_keeps_failures_and_is_marked_truncated() {
 fn a_nearly_full_report_of_an_older_agent_may_be_truncated() {
     let older = |count| {
         let Report { name, channels, .. } = report(count, 8);
-        Report::decode(&postcard::to_extend(&(name, channels), vec![FORMAT]).unwrap()).unwrap()
+        Report::decode(&postcard::serialize_with_flavor(&(name, channels), vec![FORMAT]).unwrap())
+            .unwrap()
     };
     assert!(!older(10).truncated && older(21).truncated);
 }

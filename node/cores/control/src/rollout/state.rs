@@ -243,6 +243,6 @@ impl RolloutState {
 /// Returns a value that no earlier challenge had.
 fn nonce(directive: &Directive, view: &View<'_>) -> u64 {
     let unique = (view.boot, directive.generation, view.now.since(Time::ZERO));
-    let digest = Digest::of(&postcard::to_extend(&unique, Vec::new()).unwrap_or_default());
+    let digest = Digest::of(&postcard::to_vec(&unique).unwrap_or_default());
     u64::from_le_bytes(std::array::from_fn(|index| digest.0[index]))
 }

@@ -56,7 +56,7 @@ impl Tls {
                 "no CA certificate found; name a PEM file with one",
             ));
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(cairn_outbound::tls::provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| invalid("ENDPOINT", error))?

@@ -110,7 +110,7 @@ fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
 }
 
 fn encode(durable: &Durable) -> Result<Vec<u8>, String> {
-    let body = postcard::to_stdvec(durable).map_err(|error| error.to_string())?;
+    let body = postcard::to_vec(durable).map_err(|error| error.to_string())?;
     let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
     bytes.push(FORMAT);
     bytes.extend_from_slice(Digest::of(&body).as_bytes());

@@ -101,9 +101,7 @@ impl Live {
             let mut outputs = Vec::new();
             for fragment in version.fragments_on(on) {
                 let out = evaluator.eval_raw(fragment, context)?;
-                let words = out
-                    .chunks_exact(8)
-                    .map(|word| i64::from_le_bytes(word.try_into().unwrap_or_default()));
+                let words = out.as_chunks().0.iter().copied().map(i64::from_le_bytes);
                 let name = version.fragments().get(usize::from(fragment));
                 let name = name.map_or_else(String::new, |meta| meta.name.clone());
                 outputs.push((name, words.collect()));
@@ -124,7 +122,7 @@ impl Runner {
         let found = fragments.find(|(meta, _)| meta.name == fragment).map(|(_, index)| index);
         let index = found.ok_or_else(|| format!("unknown fragment `{fragment}`"))?;
         let out = self.0.eval_raw(index, context).map_err(|error| with_sources(&error))?;
-        let words = out.chunks_exact(8).filter_map(|word| word.try_into().ok());
+        let words = out.as_chunks().0.iter().copied();
         Ok(words.map(i64::from_le_bytes).collect())
     }
 }

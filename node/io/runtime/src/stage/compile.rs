@@ -128,8 +128,7 @@ pub fn compile_main(args: &[PathBuf]) -> ExitCode {
         eprintln!("usage: {COMPILE_COMMAND} <in> <out> [<in> <out>...]");
         return ExitCode::from(2);
     }
-    let jobs: Vec<Job> =
-        args.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect();
+    let jobs: Vec<Job> = args.as_chunks().0.iter().cloned().map(Job::from).collect();
     match compile_all(&jobs) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -21,6 +21,7 @@ use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Directive, NodeId, Notice, Paged, Paging,
     Recovered, SignedBatch, SignedDirective, VersionVector,
 };
+use redb::backends::FileBackend;
 use redb::{
     Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition,
     WriteTransaction,
@@ -107,7 +108,7 @@ impl Journal {
             .map_err(StoreError::io("open", &path))?;
         let db = Database::builder()
             .set_cache_size(CACHE_BYTES)
-            .create_file(file)
+            .create_with_backend(FileBackend::new(file))
             .map_err(StoreError::database("open"))?;
         Ok(Journal { db, wal_rows: Mutex::default() })
     }

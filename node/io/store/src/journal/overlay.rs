@@ -8,6 +8,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use redb::BackendError;
+
 #[derive(Debug)]
 pub(super) struct Overlay {
     file: File,
@@ -37,14 +39,14 @@ impl Overlay {
 }
 
 impl redb::StorageBackend for Overlay {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes().length)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let (changes, end) = (self.changes(), offset.saturating_add(out.len() as u64));
         if end > changes.length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let (stored, grown) =
             out.split_at_mut(changes.visible.min(end).saturating_sub(offset) as usize);
@@ -60,7 +62,7 @@ impl redb::StorageBackend for Overlay {
         Ok(())
     }
 
-    fn set_len(&self, length: u64) -> io::Result<()> {
+    fn set_len(&self, length: u64) -> Result<(), BackendError> {
         let mut changes = self.changes();
         changes.length = length;
         changes.visible = changes.visible.min(length);
@@ -70,11 +72,11 @@ impl redb::StorageBackend for Overlay {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let mut changes = self.changes();
         changes.length = changes.length.max(offset + data.len() as u64);
         changes.writes.push((offset, data.to_vec()));

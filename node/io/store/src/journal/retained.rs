@@ -111,7 +111,7 @@ impl WriteTx<'_> {
             self.tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
         let mut kept = BTreeMap::new();
         for positions in over_limit.0.iter().filter(|range| !range.is_empty()) {
-            let rows = keys.extract_from_if(positions.clone(), |_, _| true);
+            let rows = keys.extract_if(positions.clone(), |_, _| true);
             for row in rows.map_err(StoreError::database("write dropped_keys"))? {
                 let (offset, value) = row.map_err(StoreError::database("write dropped_keys"))?;
                 let row =

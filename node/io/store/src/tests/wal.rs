@@ -1,6 +1,6 @@
 //! The write-ahead log. A copy of an open state directory stands for a crash.
 
-use redb::ReadableDatabase as _;
+use redb::{ReadableDatabase as _, ReadableTable as _};
 use tempfile::TempDir;
 
 use super::*;

@@ -113,10 +113,10 @@ impl Sign for Identity {
 pub fn sign_epoch(epoch: Epoch, revoked: usize, controller: &SecretKey, now: SystemTime) -> Notice {
     let began_s = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     // Serializing into memory cannot fail.
-    let body = Bytes::from(postcard::to_stdvec(&(epoch, began_s, revoked)).unwrap_or_default());
+    let body = Bytes::from(postcard::to_vec(&(epoch, began_s, revoked)).unwrap_or_default());
     let signature = Signature(controller.sign(EPOCH_DOMAIN, &body).bytes);
     let signed = notice::Signed { body, key: controller.public().to_bytes(), signature };
-    let body = Bytes::from(postcard::to_stdvec(&signed).unwrap_or_default());
+    let body = Bytes::from(postcard::to_vec(&signed).unwrap_or_default());
     Notice { kind: Notice::EPOCH, body }
 }
 

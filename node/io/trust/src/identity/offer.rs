@@ -35,7 +35,7 @@ impl Offer {
     /// Encodes the part of the upload that precedes the fragments.
     pub fn encode(&self) -> Vec<u8> {
         // Serializing into memory cannot fail.
-        let offer = postcard::to_stdvec(self).unwrap_or_default();
+        let offer = postcard::to_vec(self).unwrap_or_default();
         [&[OFFER_FORMAT][..], &(offer.len() as u32).to_le_bytes(), &offer].concat()
     }
 

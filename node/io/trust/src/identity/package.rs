@@ -20,7 +20,7 @@ impl Package {
     /// Encodes the package as a format byte followed by postcard.
     pub fn encode(&self) -> Vec<u8> {
         // Serializing into memory cannot fail.
-        postcard::to_extend(self, vec![PACKAGE_FORMAT]).unwrap_or_default()
+        postcard::serialize_with_flavor(self, vec![PACKAGE_FORMAT]).unwrap_or_default()
     }
 
     /// Decodes a package without verifying signatures. Never panics; the caller must bound the input's

@@ -330,7 +330,7 @@ impl Verify for Verifier {
         let subject = "notice";
         match notice.kind {
             Notice::EPOCH => {
-                let malformed = |e: postcard::Error| Fault::malformed("epoch", &e);
+                let malformed = |e| Fault::malformed("epoch", &e);
                 let signed: notice::Signed =
                     postcard::from_bytes(&notice.body).map_err(malformed)?;
                 let epoch = Signed {

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use cairn_merkle::Digest;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio::net::TcpStream;
@@ -118,7 +117,7 @@ impl PemContents<'_> {
 
     fn config(&self) -> Result<Arc<ServerConfig>, CredentialError> {
         let certificate = (self.certificate.0, &*self.certificate.1);
-        let key = certified_key(certificate, (self.key.0, &**self.key.1), &default_provider())?;
+        let key = certified_key(certificate, (self.key.0, &**self.key.1), &super::provider())?;
         server(Arc::new(CertResolver(vec![Arc::new(key)]))).map_err(|error| CredentialError::Pem {
             path: self.certificate.0.to_owned(),
             reason: error.to_string(),
@@ -128,7 +127,7 @@ impl PemContents<'_> {
 
 /// Builds a server configuration without client authentication.
 pub(super) fn server(resolver: Arc<CertResolver>) -> Result<Arc<ServerConfig>, Error> {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(super::provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])?
         .with_no_client_auth()
         .with_cert_resolver(resolver);
@@ -144,7 +143,7 @@ impl HttpsClient {
     /// Trusts any agent that holds a cluster secret, regardless of its address.
     pub fn of_cluster(credentials: &Credentials) -> Result<HttpsClient, HandshakeError> {
         let verifier: Arc<PeerVerifier> = credentials.loaded.load().verifier.clone();
-        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let builder = ClientConfig::builder_with_provider(Arc::new(super::provider()))
             .with_protocol_versions(&[&rustls::version::TLS13])?;
         let verified = builder.dangerous().with_custom_certificate_verifier(verifier);
         Ok(HttpsClient::new(verified.with_no_client_auth()))
@@ -157,7 +156,7 @@ impl HttpsClient {
         let pem = std::fs::read(path).map_err(|error| invalid(error.to_string()))?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates(&pem, path)?);
-        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let builder = ClientConfig::builder_with_provider(Arc::new(super::provider()))
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(|error| invalid(error.to_string()))?;
         Ok(HttpsClient::new(builder.with_root_certificates(roots).with_no_client_auth()))
@@ -165,7 +164,7 @@ impl HttpsClient {
 
     /// Does not authenticate the server, which the caller must do before it sends anything.
     pub(crate) fn for_key_auth() -> Result<HttpsClient, HandshakeError> {
-        let provider = default_provider();
+        let provider = super::provider();
         let verifier = Arc::new(AnyCertificate(provider.signature_verification_algorithms));
         let mut config = ClientConfig::builder_with_provider(Arc::new(provider))
             .with_protocol_versions(&[&rustls::version::TLS13])?

@@ -38,7 +38,7 @@ impl Loaded {
         contents: &Contents,
         files: &CredentialFiles,
     ) -> Result<Loaded, CredentialError> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(super::provider());
         let invalid = |reason| CredentialError::Secret { path: files.secret.clone(), reason };
         let secrets = match &contents.secrets {
             // Invalid UTF-8 is reported as a missing header.

@@ -198,3 +198,12 @@ impl std::fmt::Debug for Credentials {
 // Former names.
 #[doc(hidden)]
 pub use self::CredentialError as SecureError;
+
+/// The cryptography of every TLS connection in this crate.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but builds quickly for every target"
+)]
+fn provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}

@@ -158,7 +158,11 @@ impl Merge<'_> {
         let [ours, theirs] = [&ours, &theirs].map(|items| {
             // Each file has `:OLD_MODE NEW_MODE OLD_BLOB NEW_BLOB M`, and then its name.
             BTreeMap::from_iter(
-                items.chunks_exact(2).map(|pair| (&pair[1], Vec::from_iter(pair[0].split(' ')))),
+                items
+                    .as_chunks()
+                    .0
+                    .iter()
+                    .map(|[fields, path]| (path, Vec::from_iter(fields.split(' ')))),
             )
         });
         let rules = ours.iter().filter(|(name, _)| cairn_sources::is_ours(Path::new(name)));

@@ -25,10 +25,20 @@ fn mutual_tls(home: &Path) -> TlsAcceptor {
     let mut clients = rustls::RootCertStore::empty();
     clients.add(client.cert.der().clone()).unwrap();
     let key = PrivatePkcs8KeyDer::from(server.signing_key.serialize_der());
-    let mut config = rustls::ServerConfig::builder()
-        .with_client_cert_verifier(WebPkiClientVerifier::builder(clients.into()).build().unwrap())
-        .with_single_cert(vec![server.cert.der().clone()], key.into())
-        .unwrap();
+    let mut config =
+        rustls::ServerConfig::builder_with_provider(cairn_outbound::tls::provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_client_cert_verifier(
+                WebPkiClientVerifier::builder_with_provider(
+                    clients.into(),
+                    cairn_outbound::tls::provider().into(),
+                )
+                .build()
+                .unwrap(),
+            )
+            .with_single_cert(vec![server.cert.der().clone()], key.into())
+            .unwrap();
     config.alpn_protocols = vec![b"h2".to_vec()];
     TlsAcceptor::from(Arc::new(config))
 }

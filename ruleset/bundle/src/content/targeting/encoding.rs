@@ -20,7 +20,7 @@ const FORMAT: u8 = 1;
 impl Targeting {
     pub(crate) fn encode(&self) -> Result<Vec<u8>, ContentError> {
         self.check()?;
-        postcard::to_extend(self, vec![FORMAT])
+        postcard::serialize_with_flavor(self, vec![FORMAT])
             .or_else(|_| invalid("an override has an empty or nested value"))
     }
 

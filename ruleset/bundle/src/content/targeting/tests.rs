@@ -158,7 +158,7 @@ fn invalid_targeting_is_refused() {
     for (expected, corrupt) in cases {
         let mut targeting = sample();
         corrupt(&mut targeting);
-        let unchecked = postcard::to_extend(&targeting, vec![1]).unwrap();
+        let unchecked = postcard::serialize_with_flavor(&targeting, vec![1]).unwrap();
         assert_eq!(Targeting::decode(&unchecked).err(), targeting.check().err());
         let reason = match draft(targeting).encode() {
             Ok(stream) => open(&stream).expect_err(expected).to_string(),

@@ -9,7 +9,7 @@ fn open_future_list(change: impl FnOnce(&mut List)) -> Result<Keyring, TrustErro
     let draft = Draft::of(root.public(), KeyList::new(1, vec![entry]));
     let mut list: List = postcard::from_bytes(&draft.encode()).unwrap();
     change(&mut list);
-    let bytes = [postcard::to_stdvec(&list).unwrap(), b"a later field".to_vec()].concat();
+    let bytes = [postcard::to_vec(&list).unwrap(), b"a later field".to_vec()].concat();
     Keyring::open(&root.public(), &SignedKeyList::seal(KEYRING_FORMAT, &root, bytes)?)
 }
 

@@ -65,9 +65,11 @@ impl Outbox {
         );
         // Serialising into memory cannot fail.
         let bytes = match self.missing_ms {
-            None if tail == Tail::default() => postcard::to_extend(&base, vec![FORMAT]),
-            None => postcard::to_extend(&(base, tail), vec![FORMAT]),
-            Some(_) => postcard::to_extend(&(base, tail, self.missing_ms), vec![FORMAT]),
+            None if tail == Tail::default() => postcard::serialize_with_flavor(&base, vec![FORMAT]),
+            None => postcard::serialize_with_flavor(&(base, tail), vec![FORMAT]),
+            Some(_) => {
+                postcard::serialize_with_flavor(&(base, tail, self.missing_ms), vec![FORMAT])
+            }
         };
         bytes.unwrap_or_default().into()
     }
@@ -148,7 +150,7 @@ impl Outbox {
         self.remember(message.id);
         self.queue.push(message.clone());
         let size =
-            |one: &Outbox| postcard::to_stdvec(&(&one.queue, &one.announced)).map(|all| all.len());
+            |one: &Outbox| postcard::to_vec(&(&one.queue, &one.announced)).map(|all| all.len());
         while !self.queue.is_empty() && size(self).is_ok_and(|bytes| bytes > QUEUE_BYTES_MAX) {
             let finding = self.queue.iter().position(|one| one.event.severity().is_some());
             self.queue.remove(finding.unwrap_or(0));

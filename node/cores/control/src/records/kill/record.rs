@@ -53,8 +53,8 @@ impl Kill {
     /// The record exceeds a size limit.
     pub fn encode(&self) -> Result<Bytes, Fault> {
         let bytes = match &self.seen {
-            None => postcard::to_extend(self, vec![FORMAT]),
-            Some(seen) => postcard::to_extend(&(self, seen, &self.rules), vec![FORMAT]),
+            None => postcard::serialize_with_flavor(self, vec![FORMAT]),
+            Some(seen) => postcard::serialize_with_flavor(&(self, seen, &self.rules), vec![FORMAT]),
         };
         let bytes = bytes.map_err(|error| Fault::malformed(DOCUMENT, &error))?;
         self.check(bytes.len())?;
@@ -134,7 +134,7 @@ impl Record {
     /// Returns a notice with this record alone.
     pub fn notice(&self) -> Notice {
         // Serialising into memory cannot fail.
-        let body = postcard::to_stdvec(&self.signed).unwrap_or_default();
+        let body = postcard::to_vec(&self.signed).unwrap_or_default();
         Notice { kind: Notice::KILL, body: body.into() }
     }
 

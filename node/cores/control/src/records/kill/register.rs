@@ -60,7 +60,7 @@ impl Register {
             return self.latest.notice();
         }
         // Serialising into memory cannot fail.
-        let body = postcard::to_stdvec(&(&self.latest.signed, concurrent)).unwrap_or_default();
+        let body = postcard::to_vec(&(&self.latest.signed, concurrent)).unwrap_or_default();
         Notice { kind: Notice::KILL, body: body.into() }
     }
 

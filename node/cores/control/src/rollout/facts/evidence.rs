@@ -105,12 +105,13 @@ impl Evidence {
         stored.boots = stored.boots.into_iter().take(BOOTS_MAX).collect();
         stored.failures = stored.failures.into_iter().take(FAILURES_MAX).collect();
         // Serialising these types into memory cannot fail.
-        let bytes = postcard::to_extend(&(channel, stored), vec![FORMAT]).unwrap_or_default();
+        let bytes =
+            postcard::serialize_with_flavor(&(channel, stored), vec![FORMAT]).unwrap_or_default();
         if self.silent.is_empty() && self.withdrawn.is_empty() {
             return bytes;
         }
         let silent = BTreeMap::from_iter(self.silent.iter().take(FAILURES_MAX));
-        postcard::to_extend(&(silent, &self.withdrawn), bytes).unwrap_or_default()
+        postcard::serialize_with_flavor(&(silent, &self.withdrawn), bytes).unwrap_or_default()
     }
 
     /// Reads the stored form, skipping the fields of later releases.

@@ -117,8 +117,8 @@ mod tests {
             (loss(CrashedTwice), "its agent crashed twice (node.down)"),
             (Failure::fault("game-1", "it was frozen"), "it was frozen"),
         ] {
-            let released = postcard::to_extend(&("game-1", text), Vec::new()).unwrap();
-            assert_eq!(postcard::to_extend(&failure, Vec::new()).unwrap(), released);
+            let released = postcard::to_vec(&("game-1", text)).unwrap();
+            assert_eq!(postcard::to_vec(&failure).unwrap(), released);
             assert_eq!(postcard::from_bytes::<Failure>(&released).unwrap(), failure);
             assert_eq!(Failure::reported("game-1", text), failure);
         }

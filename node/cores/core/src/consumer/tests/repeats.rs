@@ -41,7 +41,7 @@ impl Harness {
             if let Output::Opened { cursor, .. }
             | Output::Deliver { delivery: crate::Delivery { cursor, .. }, .. } = output
             {
-                *stored = postcard::from_bytes(&postcard::to_stdvec(cursor).unwrap()).unwrap();
+                *stored = postcard::from_bytes(&postcard::to_vec(cursor).unwrap()).unwrap();
             }
         }
         self.outputs().join("; ").replace("7 gets ", "")
