@@ -6,6 +6,8 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use unicode_general_category::GeneralCategory::{EnclosingMark, NonspacingMark, SpacingMark};
+use unicode_general_category::get_general_category;
 
 use crate::bounded;
 use crate::limits::SCOPE_NAME_BYTES_MAX;
@@ -136,9 +138,9 @@ pub fn quote(text: &str) -> String {
     for c in text.chars() {
         // Invisible marks stay escaped, as do accents that look like part of a precomposed letter.
         let is_deceptive = matches!(c, '\u{300}'..='\u{36f}' | '\u{17b4}' | '\u{17b5}' | '\u{180b}'..='\u{180f}' | '\u{3099}' | '\u{309a}' | '\u{fe00}'..='\u{fe0f}' | '\u{e0000}'..);
-        // A string's `escape_debug` keeps printable marks after its first character.
-        let is_mark = || c.escape_debug().len() > 1 && format!("a{c}").escape_debug().count() == 2;
-        match c == '\'' || (!is_deceptive && is_mark()) {
+        let is_mark =
+            matches!(get_general_category(c), NonspacingMark | SpacingMark | EnclosingMark);
+        match c == '\'' || (!is_deceptive && is_mark) {
             true => out.push(c),
             false => out.extend(c.escape_debug()),
         }

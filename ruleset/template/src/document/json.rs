@@ -147,9 +147,9 @@ impl Reader<'_, '_> {
             && self.tree.warnings.is_empty()
             && self.tree.repeats(key.clone(), at).is_some()
         {
-            let key = key.escape_debug().to_string();
+            let key = cairn_bundle::scope::quote(&format!("{key:.80}"));
             let help = "remove one of them, because most parsers ignore the first";
-            self.tree.warnings.push((at, format!("the key \"{key:.80}\" is repeated; {help}")));
+            self.tree.warnings.push((at, format!("the key {key} is repeated; {help}")));
         }
         if self.peek() != Some(':') {
             return Err(self.expected("`:`"));

@@ -437,6 +437,18 @@ mod tests {
         }
     }
 
+    /// Released versions accept these, so a stricter parser would break builds or change digests.
+    #[test]
+    fn lenient_readings_stay() {
+        for (text, expected) in [
+            ("a: [|x, >5]", r#"{"a":["|x",">5"]}"#),
+            ("a: x\u{1b}y", r#"{"a":"x\u001by"}"#),
+            ("a: |\n b\n ", r#"{"a":"b\u000a\u000a"}"#),
+        ] {
+            assert_eq!(render(text), expected, "{text}");
+        }
+    }
+
     #[test]
     fn alias_bomb_is_rejected() {
         let mut bomb = "a0: &a0 [x, x, x, x, x, x, x, x, x, x]\n".to_owned();
