@@ -87,8 +87,9 @@ export class HttpRequests {
 
 /** Tells who closed a connection before the end of its response. */
 function isClosedByClient(socket: Socket, response: Outgoing): boolean {
-  // The handler destroyed the response with an error, as `pipeline` does when its source fails.
-  if (response.errored) {
+  // The handler destroyed the response with an error, as `pipeline` does when its source fails. That error closes
+  // the connection, unlike the one that Node gives to queued responses afterwards.
+  if (response.errored && response.errored === socket.errored) {
     return false;
   }
   // A client closes or resets its connection. After an error in a handler, Express destroys it without either.

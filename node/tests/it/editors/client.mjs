@@ -8,7 +8,7 @@ import { spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import protocol from "vscode-languageserver-protocol/node.js";
+import protocol from "vscode-languageserver-protocol/node";
 
 const [cairn, folder] = process.argv.slice(2);
 const child = spawn(cairn, ["lsp", "--stdio"], { stdio: ["pipe", "pipe", "inherit"] });
