@@ -76,8 +76,8 @@ fn is_data(format: Format) -> bool {
 
 /// Whether a violation may be caused by a template's sample values. Keys never depend on them.
 fn depends_on_host(error: &ValidationError, skeleton: Option<&Skeleton>) -> bool {
-    use ValidationErrorKind::{AdditionalProperties, Required};
-    !matches!(error.kind(), AdditionalProperties { .. } | Required { .. })
+    use ValidationErrorKind::{AdditionalProperties, PropertyNames, Required};
+    !matches!(error.kind(), AdditionalProperties { .. } | PropertyNames { .. } | Required { .. })
         && skeleton.is_some_and(|one| !one.markers(&error.instance().to_string()).is_empty())
 }
 
@@ -119,6 +119,9 @@ fn prefix(pointer: &str) -> String {
 
 /// The library's message, without a value that could be as long as the file.
 fn describe(error: &ValidationError) -> String {
+    if let ValidationErrorKind::PropertyNames { error: of_key } = error.kind() {
+        return describe(of_key);
+    }
     let message = match error.instance().as_ref() {
         Value::Object(_) => error.masked_with("the object").to_string(),
         Value::Array(_) => error.masked_with("the array").to_string(),

@@ -246,6 +246,16 @@ fn schemas_skip_only_the_values_with_placeholders() {
 
 #[test]
 #[cfg(feature = "schemas")]
+fn an_invalid_key_is_named_also_beside_a_placeholder() {
+    let schema = r#"{"propertyNames": {"pattern": "^[a-z]+$"}}"#;
+    let disk = Disk::with(&[("c/a.json", r#"{"a": ${var.a}, "Bad": 1}"#), ("s.json", schema)]);
+    let mut set = with_schema("*.json", "s.json");
+    set.templates.push("a.json".to_owned());
+    disk.assert_problems(&set, &["c/a.json:1:1: \"Bad\" does not match"]);
+}
+
+#[test]
+#[cfg(feature = "schemas")]
 fn schemas_with_a_url_apply_to_json_with_comments_and_unity_assets() {
     let unity = "%YAML 1.1\n%TAG !u! tag:unity3d.com,2011:\n--- !u!114 &1\nhp: 1\n\
                  --- !u!4 &-2 stripped\nhp: 11\n";

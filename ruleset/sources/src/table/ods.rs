@@ -64,8 +64,8 @@ pub(super) fn read(content: impl Read, sheets: &mut Sheets<'_>) -> Result<(), Pr
 }
 
 impl<R: Read> Parser<'_, R> {
-    fn damaged(&self, reason: impl std::fmt::Display) -> Problem {
-        unreadable(self.file, reason)
+    fn damaged(&self, error: impl Into<Box<dyn std::error::Error>>) -> Problem {
+        unreadable(self.file, cairn_template::document::xml::describe(&*error.into()))
     }
 
     fn next<'b>(&mut self, buffer: &'b mut Vec<u8>) -> Result<Event<'b>, Problem> {

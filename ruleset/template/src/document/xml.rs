@@ -1,5 +1,7 @@
 //! XML. A plain file must be well-formed. Declared entities are never expanded, and no DTD is loaded.
 
+use std::error::Error;
+
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
 use quick_xml::Reader;
 use quick_xml::escape::{EscapeError, resolve_xml_entity, unescape_with};
@@ -43,7 +45,7 @@ pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
         let offset = reader.buffer_position();
         let event = reader.read_event();
         let event = event.map_err(|error| {
-            (Position::START.past(part(0, reader.error_position())), error.to_string())
+            (Position::START.past(part(0, reader.error_position())), describe(&error))
         })?;
         if tree.is_file() {
             checker.event(&event, at, open.len(), &mut tree.warnings)?;
@@ -61,7 +63,7 @@ pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
             _ => {}
         }
         if !tree.is_file() {
-            elements.event(event, at).map_err(|error| (at, error.to_string()))?;
+            elements.event(event, at).map_err(|error| (at, describe(&*error)))?;
         }
         at = at.past(part(offset, reader.buffer_position()));
     }
@@ -69,6 +71,12 @@ pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
         tree.documents.push(elements.root(&mut tree.node_count));
     }
     open.pop().map_or(Ok(()), |(name, at)| Err((at, format!("<{name:.80}> is never closed"))))
+}
+
+/// An error of the XML library with its sources, which have the details.
+pub fn describe(error: &dyn Error) -> String {
+    let chain = std::iter::successors(Some(error), |&error| error.source());
+    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
 #[derive(Default)]
@@ -182,7 +190,7 @@ fn check_references(text: &str, has_doctype: bool) -> Result<(), String> {
     unescape_with(text, resolve).map(drop).map_err(|error| match error {
         EscapeError::UnrecognizedEntity(_, name) => format!("the entity `&{name:.80};` is unknown"),
         EscapeError::UnterminatedEntity(_) => "a literal `&` must be written `&amp;`".to_owned(),
-        error => error.to_string(),
+        error => describe(&error),
     })
 }
 
@@ -202,6 +210,7 @@ mod tests {
                 r#"{"a":{"m":[{"d":[null,null]},{"d":[1]}]}}"#,
             ),
             ("<a>\n <b>", "2:2: <b> is never closed"),
+            ("<a><b></a>", "1:7: ill-formed XML: expected `</b>`, but `</a>` was found"),
             (
                 "<!DOCTYPE a [<!ENTITY e 'x'>]>\n<a>&e;</a>",
                 "2:4: only predefined entities are supported",

@@ -82,7 +82,8 @@ async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
     for command in ["kill pay", "rollback --break-glass", "rollout unfreeze"] {
         alice.ok(&format!("{command} --reason test")).await?;
     }
-    // An agent that is not a controller enforces the rule too.
+    // An agent that is not a controller enforces the rule too. `unfreeze` has not waited for it.
+    cluster.await_convergence().await?;
     let local = cluster.cli(1)?.channel(PROD);
     refused(&local, "rollback --to 2.0.0 --break-glass", "alice published 2.0.0").await?;
     cluster.assert_live(PROD, "1.0.0").await?;
