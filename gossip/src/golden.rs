@@ -1,6 +1,7 @@
 //! Golden files of release 0.5.1 for the payloads that frames carry as opaque bytes. The integration tests
 //! cover the frames themselves.
 
+use cairn_merkle::decode;
 use foca::{Codec as _, Header, Member, Message, PostcardCodec, State};
 
 use crate::types::identity::Identity;
@@ -72,7 +73,7 @@ fn status_patches() {
     let encoded = pairs.each_ref().map(|(old, new)| Change::between(old, new, &mut sent));
 
     let bytes = golden("status-patches.bin", &postcard::to_vec(&encoded).unwrap());
-    let changes: [Change; 2] = postcard::from_bytes(&bytes).unwrap();
+    let changes: [Change; 2] = decode::from_bytes(&bytes).unwrap();
     for (change, (old, new)) in changes.iter().zip(pairs) {
         assert_eq!(change.apply(&old, &received), Some(new));
         received.add(&change.patch);

@@ -42,6 +42,8 @@
 //! go deeper, and [`DiffLimits`] bounds their number.
 #![warn(missing_docs)]
 
+#[doc(hidden)]
+pub mod decode;
 mod diff;
 mod digest;
 mod node;

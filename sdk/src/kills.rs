@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::targeting::KILL_PREFIX;
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::{Deserialize, Serialize};
 
 use crate::live::file_stem;
@@ -105,7 +105,7 @@ pub fn encode(channel: &str, kills: &Kills) -> Vec<u8> {
 pub fn decode(channel: &str, bytes: &[u8]) -> std::result::Result<Kills, String> {
     let record: Record = match bytes.split_first() {
         Some((&KILLS_FORMAT, rest)) => {
-            let read = postcard::take_from_bytes(rest);
+            let read = decode::take_from_bytes(rest);
             read.map(|(record, _later)| record).map_err(|error| error.to_string())?
         }
         Some((format, _)) => {

@@ -13,7 +13,7 @@
 use std::path::{Path, PathBuf};
 
 use cairn_bundle::image::{IMAGE_FORMAT, IMAGE_FORMAT_IDS, IMAGE_FORMAT_NEWEST};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::{Deserialize, Serialize};
 
 /// Version of the record.
@@ -60,7 +60,7 @@ impl LiveRecord {
     /// Describes why the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Result<LiveRecord, String> {
         let record = match bytes.split_first() {
-            Some((&LIVE_FORMAT, rest)) => match postcard::take_from_bytes::<LiveRecord>(rest) {
+            Some((&LIVE_FORMAT, rest)) => match decode::take_from_bytes::<LiveRecord>(rest) {
                 Ok((record, [])) => record,
                 Ok((_, rest)) => return Err(format!("{} bytes follow its end", rest.len())),
                 Err(error) => return Err(error.to_string()),

@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 
 use super::Core;
 use crate::interface::effects::Effects;
@@ -172,7 +172,7 @@ impl Core {
             let record = ChannelRecord { chain: chain[index..].to_vec() };
             let base = encoded(record.newest()?);
             let next = patch::apply(&base, patch, SIGNED_BYTES_MAX)?;
-            let (next, _) = postcard::take_from_bytes::<SignedDirective>(&next).ok()?;
+            let (next, _) = decode::take_from_bytes::<SignedDirective>(&next).ok()?;
             Some(ChannelRecord::following(Some(&record), next))
         });
         match record {

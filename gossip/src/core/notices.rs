@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 
 use super::Core;
 use crate::content::root::ContentKey;
@@ -139,8 +139,8 @@ impl Notices {
 /// to an earlier epoch.
 fn stored_epoch(notice: &Notice) -> Option<NoticeInfo> {
     let body = (notice.kind == Notice::EPOCH).then_some(&notice.body)?;
-    let (signed, _) = postcard::take_from_bytes::<Signed>(body).ok()?;
-    let (epoch, _) = postcard::take_from_bytes::<Epoch>(&signed.body).ok()?;
+    let (signed, _) = decode::take_from_bytes::<Signed>(body).ok()?;
+    let (epoch, _) = decode::take_from_bytes::<Epoch>(&signed.body).ok()?;
     Some(NoticeInfo { name: String::new(), order: u64::from(epoch.number), epoch: Some(epoch) })
 }
 

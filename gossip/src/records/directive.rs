@@ -12,7 +12,7 @@ pub mod rollout;
 use std::borrow::Borrow;
 
 use bytes::Bytes;
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
@@ -221,17 +221,18 @@ impl Directive {
     pub fn decode(bytes: &[u8]) -> Result<Directive, Fault> {
         check_limit("directive bytes", bytes.len(), DIRECTIVE_BYTES_MAX)?;
         // Read the format first, so that a newer format is reported as unknown rather than malformed.
-        let (format, _) = postcard::take_from_bytes::<u16>(bytes)
-            .map_err(|e| Fault::malformed("directive", &e))?;
+        let (format, _) =
+            decode::take_from_bytes::<u16>(bytes).map_err(|e| Fault::malformed("directive", &e))?;
         let decoded = match format {
-            1 => postcard::take_from_bytes::<DirectiveV1>(bytes)
+            1 => decode::take_from_bytes::<DirectiveV1>(bytes)
                 .map(|(old, rest)| (Directive::from(old), rest)),
-            DIRECTIVE_FORMAT => postcard::take_from_bytes::<Directive>(bytes),
-            DELEGATED_FORMAT => postcard::take_from_bytes::<(Directive, DelegationProof)>(bytes)
-                .map(|((directive, delegation), rest)| {
+            DIRECTIVE_FORMAT => decode::take_from_bytes::<Directive>(bytes),
+            DELEGATED_FORMAT => decode::take_from_bytes::<(Directive, DelegationProof)>(bytes).map(
+                |((directive, delegation), rest)| {
                     (Directive { delegation: Some(Box::new(delegation)), ..directive }, rest)
-                }),
-            EXTENDED_FORMAT => match postcard::take_from_bytes::<(Directive, Fields)>(bytes) {
+                },
+            ),
+            EXTENDED_FORMAT => match decode::take_from_bytes::<(Directive, Fields)>(bytes) {
                 Ok(((directive, fields), rest)) => Ok((directive.with_extensions(&fields)?, rest)),
                 Err(error) => Err(error),
             },
@@ -252,7 +253,7 @@ impl Directive {
     /// Reads the channel and generation, with which every format begins, without validating or allocating.
     pub fn peek(bytes: &[u8]) -> Option<(&str, u64)> {
         let ((_format, channel, generation), _) =
-            postcard::take_from_bytes::<(u16, &str, u64)>(bytes).ok()?;
+            decode::take_from_bytes::<(u16, &str, u64)>(bytes).ok()?;
         Some((channel, generation))
     }
 

@@ -8,7 +8,7 @@ pub mod format1;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 
 use self::format1::OldSignedBatch;
 use crate::causality::vector::VersionVector;
@@ -293,7 +293,7 @@ impl SignedBatch {
     pub(crate) fn peek(&self) -> Result<(Stream, u64), Fault> {
         let start = match self.format {
             1 => format1::peek(&self.body),
-            _ => postcard::take_from_bytes(&self.body).map(|(start, _)| start),
+            _ => decode::take_from_bytes(&self.body).map(|(start, _)| start),
         };
         start.map_err(|e| Fault::malformed("batch", &e))
     }
@@ -310,7 +310,7 @@ impl SignedBatch {
             1 => format1::batch(&self.body)?.check(),
             BATCH_FORMAT => {
                 // Trailing fields come from a later release and may be skipped.
-                let (batch, _trailing) = postcard::take_from_bytes::<Batch>(&self.body)
+                let (batch, _trailing) = decode::take_from_bytes::<Batch>(&self.body)
                     .map_err(|e| Fault::malformed("batch", &e))?;
                 batch.check()
             }

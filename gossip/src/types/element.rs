@@ -7,6 +7,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use cairn_merkle::decode;
 use serde::de::{DeserializeOwned, Error as _, SeqAccess, Visitor};
 use serde::ser::{Error as _, SerializeSeq as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -91,7 +92,7 @@ fn read<T: Element>(bytes: &[u8]) -> Result<T, String> {
         return Err(format!("a {} of format {format}, this release reads {}", T::NAME, T::FORMAT));
     }
     let (element, _trailing) =
-        postcard::take_from_bytes(fields).map_err(|e| format!("{}: {e}", T::NAME))?;
+        decode::take_from_bytes(fields).map_err(|e| format!("{}: {e}", T::NAME))?;
     Ok(element)
 }
 

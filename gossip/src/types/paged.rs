@@ -13,6 +13,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_merkle::decode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -80,7 +81,7 @@ pub struct Swapped<T> {
 impl<T: DeserializeOwned> Swapped<T> {
     /// Returns `None` as [`Page::read`] does.
     pub fn read(&self) -> Option<T> {
-        postcard::from_bytes(&self.page.read()?).ok()
+        decode::from_bytes(&self.page.read()?).ok()
     }
 
     pub fn length_bytes(&self) -> usize {
@@ -92,8 +93,8 @@ impl<T: DeserializeOwned> Swapped<(Bytes, T)> {
     /// Searches the bytes, and decodes the rest of the page only if `search` finds something.
     pub(crate) fn search<R>(&self, search: impl FnOnce(&[u8]) -> Option<R>) -> Option<(R, T)> {
         let page = self.page.read()?;
-        let (bytes, rest) = postcard::take_from_bytes(&page).ok()?;
-        Some((search(bytes)?, postcard::from_bytes(rest).ok()?))
+        let (bytes, rest) = decode::take_from_bytes(&page).ok()?;
+        Some((search(bytes)?, decode::from_bytes(rest).ok()?))
     }
 }
 
@@ -101,10 +102,10 @@ impl<T: DeserializeOwned> Swapped<Vec<T>> {
     /// Decodes one entry at a time. A page of batch headers has 100,000 strings, which are slow to allocate at once.
     fn read_entries(&self) -> Option<impl Iterator<Item = T> + use<T>> {
         let page = self.page.read()?;
-        let (count, rest) = postcard::take_from_bytes::<usize>(&page).ok()?;
+        let (count, rest) = decode::take_from_bytes::<usize>(&page).ok()?;
         let mut offset = page.len() - rest.len();
         Some((0..count).map_while(move |_| {
-            let (entry, rest) = postcard::take_from_bytes(&page[offset..]).ok()?;
+            let (entry, rest) = decode::take_from_bytes(&page[offset..]).ok()?;
             offset = page.len() - rest.len();
             Some(entry)
         }))

@@ -3,6 +3,7 @@
 //! A patch is a list of [`Step`]s. The receiver verifies the result by its digest or signature, so
 //! a bad patch is no worse than any other bad response.
 
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 /// Match window in bytes. Shorter moved ranges are sent as literals.
@@ -92,7 +93,7 @@ fn find_match(
 pub(crate) fn apply(base: &[u8], mut patch: &[u8], bytes_max: usize) -> Option<Vec<u8>> {
     let (mut new, mut copied_to) = (Vec::new(), 0_i64);
     while !patch.is_empty() {
-        let (step, rest) = postcard::take_from_bytes::<Step<'_>>(patch).ok()?;
+        let (step, rest) = decode::take_from_bytes::<Step<'_>>(patch).ok()?;
         let from = copied_to.checked_add(step.offset)?;
         copied_to = from.checked_add(i64::try_from(step.count).ok()?)?;
         let copied = base.get(usize::try_from(from).ok()?..usize::try_from(copied_to).ok()?)?;
@@ -110,7 +111,7 @@ pub(crate) fn apply(base: &[u8], mut patch: &[u8], bytes_max: usize) -> Option<V
 
 /// Appends a patch's literal bytes to `into`, for use as a dictionary for later patches.
 pub(crate) fn append_literals(mut patch: &[u8], into: &mut Vec<u8>) {
-    while let Ok((step, rest)) = postcard::take_from_bytes::<Step<'_>>(patch) {
+    while let Ok((step, rest)) = decode::take_from_bytes::<Step<'_>>(patch) {
         into.extend_from_slice(step.new);
         patch = rest;
     }

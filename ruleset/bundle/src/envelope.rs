@@ -1,6 +1,6 @@
 //! The envelope: a manifest's bytes and their signatures.
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::{Deserialize, Serialize};
 
 use crate::bounded;
@@ -90,7 +90,7 @@ impl Envelope {
                 known: u16::from(ENVELOPE_FORMAT),
             });
         }
-        let (envelope, rest) = postcard::take_from_bytes::<Envelope>(body)
+        let (envelope, rest) = decode::take_from_bytes::<Envelope>(body)
             .map_err(|error| BundleError::Malformed { what: SUBJECT, reason: error.to_string() })?;
         if !rest.is_empty() {
             return Err(BundleError::TrailingBytes { what: SUBJECT, extra: rest.len() });

@@ -5,7 +5,7 @@
 //! [`Manifest::encode`] writes for the decoded value. What is hashed and signed is always the
 //! received bytes.
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::{Deserialize, Serialize};
 
 use crate::bounded;
@@ -85,11 +85,11 @@ impl Manifest {
                 max: MANIFEST_BYTES_MAX as u64,
             });
         }
-        let malformed = |error: postcard::DeserializerError<_, _>| BundleError::Malformed {
+        let malformed = |error: decode::Error| BundleError::Malformed {
             what: SUBJECT,
             reason: error.to_string(),
         };
-        let (format, _) = postcard::take_from_bytes::<u16>(bytes).map_err(malformed)?;
+        let (format, _) = decode::take_from_bytes::<u16>(bytes).map_err(malformed)?;
         if format != MANIFEST_FORMAT {
             return Err(BundleError::UnknownFormat {
                 what: SUBJECT,
@@ -97,7 +97,7 @@ impl Manifest {
                 known: MANIFEST_FORMAT,
             });
         }
-        let (manifest, rest) = postcard::take_from_bytes::<Manifest>(bytes).map_err(malformed)?;
+        let (manifest, rest) = decode::take_from_bytes::<Manifest>(bytes).map_err(malformed)?;
         if !rest.is_empty() {
             return Err(BundleError::TrailingBytes { what: SUBJECT, extra: rest.len() });
         }

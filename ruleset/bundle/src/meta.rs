@@ -8,7 +8,7 @@
 mod extensions;
 mod params;
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -328,7 +328,7 @@ fn decode_body<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<
     if rest.len() > SEGMENT_BYTES_MAX {
         return Err(MetaError::TooLong { what, actual_bytes: bytes.len() });
     }
-    match postcard::take_from_bytes(rest) {
+    match decode::take_from_bytes(rest) {
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => {
             let reason = format!("{} bytes follow its end", rest.len());

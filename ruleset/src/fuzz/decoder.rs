@@ -2,6 +2,8 @@
 
 use std::fmt::Debug;
 
+use cairn_merkle::decode;
+
 use super::image;
 use crate::envelope::Envelope;
 use crate::inclusion::Proof;
@@ -52,7 +54,7 @@ fn segment<T: Segment + PartialEq + Debug>(bytes: &[u8]) {
 
 /// Against the root of a one-entry tree, only the trivial inclusion proof may verify.
 fn proof(bytes: &[u8]) {
-    let Ok((proof, _)) = postcard::take_from_bytes::<Proof>(bytes) else { return };
+    let Ok((proof, _)) = decode::take_from_bytes::<Proof>(bytes) else { return };
     let root = crate::inclusion::root(std::slice::from_ref(&proof.entry));
     let is_trivial = proof.index == 0 && proof.count == 1 && proof.path.is_empty();
     assert_eq!(proof.verify(&root).is_ok(), is_trivial, "{proof:?}");

@@ -14,7 +14,7 @@ mod requests;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::{Deserialize, Serialize};
 
 pub use self::loaded::Loaded;
@@ -264,7 +264,7 @@ impl Report {
     /// If the body is malformed.
     pub fn decode(body: &[u8]) -> io::Result<Option<Report>> {
         let Some((&FORMAT, rest)) = body.split_first() else { return Ok(None) };
-        let (report, _later) = postcard::take_from_bytes(rest).map_err(io::Error::other)?;
+        let (report, _later) = decode::take_from_bytes(rest).map_err(io::Error::other)?;
         Ok(Some(report))
     }
 }
@@ -273,7 +273,7 @@ impl Input {
     /// The trigger of an encoded input, without decoding the rest.
     #[must_use]
     pub fn trigger_of(bytes: &[u8]) -> Option<&str> {
-        postcard::take_from_bytes(bytes).ok().map(|(trigger, _rest)| trigger)
+        decode::take_from_bytes(bytes).ok().map(|(trigger, _rest)| trigger)
     }
 
     /// The bytes for [`Batch::inputs`].
@@ -285,7 +285,7 @@ impl Input {
     /// `None` if the bytes are malformed.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Input> {
-        postcard::take_from_bytes(bytes).ok().map(|(input, _later)| input)
+        decode::take_from_bytes(bytes).ok().map(|(input, _later)| input)
     }
 }
 

@@ -4,6 +4,7 @@
 //! bytes and other formats. They ignore a group without pairs, so such groups carry the
 //! [`Extension`], four bytes in each epoch field.
 
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 use super::{Cursor, Entry, Implies, Subscribed, Tag};
@@ -97,9 +98,9 @@ impl TryFrom<Encoded> for Cursor {
         let carriers = groups.iter().filter(|(_, pairs)| pairs.is_empty());
         let bytes: Vec<u8> = carriers.flat_map(|(word, _)| word.to_le_bytes()).collect();
         if let [EXTENSION_FORMAT, body @ ..] = bytes.as_slice()
-            && let Ok((extension, rest)) = postcard::take_from_bytes::<Extension>(body)
+            && let Ok((extension, rest)) = decode::take_from_bytes::<Extension>(body)
         {
-            extension.apply(postcard::from_bytes(rest).unwrap_or_default(), &mut cursor);
+            extension.apply(decode::from_bytes(rest).unwrap_or_default(), &mut cursor);
         }
         Ok(cursor)
     }

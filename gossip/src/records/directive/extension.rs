@@ -5,6 +5,7 @@
 //! ignoring that field would change what the record means.
 
 use bytes::Bytes;
+use cairn_merkle::decode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -127,7 +128,7 @@ fn field(tag: u16, value: Option<impl Serialize>) -> Option<(u16, Bytes)> {
 }
 
 fn value<T: DeserializeOwned>(subject: &'static str, bytes: &[u8]) -> Result<T, Fault> {
-    postcard::from_bytes(bytes).map_err(|error| Fault::malformed(subject, &error))
+    decode::from_bytes(bytes).map_err(|error| Fault::malformed(subject, &error))
 }
 
 fn share(subject: &'static str, bytes: &[u8]) -> Result<u16, Fault> {

@@ -11,6 +11,7 @@
 //! rejected.
 
 use bytes::Bytes;
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 use crate::records::directive::extension::{Extensions, Fields};
@@ -120,9 +121,10 @@ impl Policy {
     pub fn decode(bytes: &[u8]) -> Result<Policy, Fault> {
         let subject = "policy";
         let decoded = match bytes.first() {
-            None | Some(&POLICY_FORMAT) => postcard::take_from_bytes(bytes)
-                .map(|(policy, rest)| ((policy, Fields::new()), rest)),
-            Some(&EXTENDED_POLICY_FORMAT) => postcard::take_from_bytes::<(Policy, Fields)>(bytes),
+            None | Some(&POLICY_FORMAT) => {
+                decode::take_from_bytes(bytes).map(|(policy, rest)| ((policy, Fields::new()), rest))
+            }
+            Some(&EXTENDED_POLICY_FORMAT) => decode::take_from_bytes::<(Policy, Fields)>(bytes),
             Some(&format) => {
                 let (actual, supported) = (u16::from(format), u16::from(EXTENDED_POLICY_FORMAT));
                 return Err(Fault::UnknownFormat { subject, actual, supported });

@@ -3,10 +3,8 @@
 //! Its stream incarnations were numbered from 1 and had no epochs; they map to [`Incarnation`]s of epoch
 //! 0.
 
-use std::convert::Infallible;
-
 use bytes::Bytes;
-use postcard::{DeserializerError, UnexpectedEnd};
+use cairn_merkle::decode;
 use serde::Deserialize;
 
 use crate::causality::vector::VersionVector;
@@ -72,16 +70,14 @@ pub struct OldSignedBatch {
 }
 
 /// Decodes only the stream and the first sequence number of a batch.
-pub(crate) fn peek(
-    body: &[u8],
-) -> Result<(Stream, u64), DeserializerError<UnexpectedEnd, Infallible>> {
-    let ((stream, first_seq), _) = postcard::take_from_bytes::<(OldStream, u64)>(body)?;
+pub(crate) fn peek(body: &[u8]) -> Result<(Stream, u64), decode::Error> {
+    let ((stream, first_seq), _) = decode::take_from_bytes::<(OldStream, u64)>(body)?;
     Ok((stream.into(), first_seq))
 }
 
 pub(crate) fn batch(body: &[u8]) -> Result<Batch, Fault> {
     let (old, rest) =
-        postcard::take_from_bytes::<OldBatch>(body).map_err(|e| Fault::malformed("batch", &e))?;
+        decode::take_from_bytes::<OldBatch>(body).map_err(|e| Fault::malformed("batch", &e))?;
     if !rest.is_empty() {
         return Err(Fault::Trailing { subject: "batch", extra_bytes: rest.len() });
     }

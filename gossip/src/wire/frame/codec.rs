@@ -1,6 +1,7 @@
 //! Encodes and decodes frames.
 
 use bytes::Bytes;
+use cairn_merkle::decode;
 
 use super::{Body, FLAG_TRACE, FRAME_BYTES_MAX, Frame, KINDS, TRACE_BYTES_MAX};
 
@@ -93,7 +94,7 @@ impl Frame {
         }
         // postcard reads the kind in front of its fields.
         bytes[fields - 1] = kind;
-        let (body, _trailing) = postcard::take_from_bytes::<Body>(&bytes[fields - 1..])
+        let (body, _trailing) = decode::take_from_bytes::<Body>(&bytes[fields - 1..])
             .map_err(|error| malformed(error.to_string()))?;
         Ok(Some(Frame { trace, body }))
     }

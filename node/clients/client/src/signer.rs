@@ -5,6 +5,7 @@ use std::path::Path;
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::trust::Role;
+use cairn_merkle::decode;
 
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{BundleHead, BundleRef, DelegationProof, Policy, RolloutStrategy};
@@ -61,7 +62,7 @@ impl Signer {
         let Some(policy) = self.policy.clone() else { return Ok(None) };
         let path = format!("/v1/heads/{}", target.digest);
         let response = client.send(Method::GET, &path, &[], Bytes::new()).await?.success()?;
-        let head: BundleHead = postcard::from_bytes(&response.body).map_err(|error| {
+        let head: BundleHead = decode::from_bytes(&response.body).map_err(|error| {
             Failure::internal(format!("cannot decode the version's signed head: {error}"))
         })?;
         Ok(Some(DelegationProof { policy, head }))
@@ -75,8 +76,7 @@ fn read_policy(path: &Path) -> Result<Signed, Failure> {
     let invalid = |reason: String| {
         Failure::new(Exit::Findings, format!("{}: {reason}", path.display())).hint(HINT)
     };
-    let signed: Signed =
-        postcard::from_bytes(&bytes).map_err(|error| invalid(error.to_string()))?;
+    let signed: Signed = decode::from_bytes(&bytes).map_err(|error| invalid(error.to_string()))?;
     Policy::decode(&signed.body).map_err(|fault| invalid(fault.to_string()))?;
     Ok(signed)
 }

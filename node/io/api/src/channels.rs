@@ -14,7 +14,7 @@ use cairn_control::admission::ChannelView;
 use cairn_control::records::kill::{Kill, Record};
 use cairn_gossip::directive::DIRECTIVE_BYTES_MAX;
 use cairn_gossip::{Directive, SignedDirective};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_types::channels::{Channel, Channels, History, Proposed, Step};
 use cairn_types::kills::KillEvent;
 use cairn_types::problem::Problem;
@@ -224,7 +224,7 @@ pub async fn propose(
             "use `cairn rollout` or `cairn rollback` from the same Cairn version as the agent",
         )
     };
-    let signed = match postcard::take_from_bytes::<SignedDirective>(&bytes) {
+    let signed = match decode::take_from_bytes::<SignedDirective>(&bytes) {
         Ok((signed, [])) => signed,
         Ok((_, rest)) => return Err(malformed(format!("{} trailing bytes", rest.len()))),
         Err(error) => return Err(malformed(error.to_string())),

@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cairn_gossip::event::format1::OldVector;
 use cairn_gossip::{Cursor, VersionVector};
+use cairn_merkle::decode;
 use cairn_types::problem::Problem;
 
 /// Format of the encoded cursor. Format 1, the full version vector of the initial 0.1.0 build, stays
@@ -39,9 +40,9 @@ pub fn decode(text: &str) -> Result<Cursor, Problem> {
         return Err(invalid("it is empty"));
     };
     let read = match format {
-        1 => postcard::take_from_bytes::<OldVector>(rest)
+        1 => decode::take_from_bytes::<OldVector>(rest)
             .map(|(old, rest)| (Cursor::from(&VersionVector::from(old)), rest)),
-        FORMAT => postcard::take_from_bytes(rest),
+        FORMAT => decode::take_from_bytes(rest),
         _ => {
             return Err(invalid(&format!(
                 "it has format {format}, but this agent supports 1 to {FORMAT}"

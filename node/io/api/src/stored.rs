@@ -8,7 +8,7 @@ use cairn_bundle::envelope::Envelope;
 use cairn_bundle::image::{self, Image};
 use cairn_bundle::manifest::{FragmentKind, Manifest, Provenance};
 use cairn_bundle::whitelist;
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_store::Store;
 use cairn_types::problem::Problem;
 use cairn_types::signers::{Authorship, KeyNames, Signer};
@@ -90,5 +90,5 @@ pub(crate) fn unknown_version(detail: String) -> Problem {
 /// cheaper than recomputing its Merkle root.
 pub(crate) fn manifest(store: &Store, digest: Digest) -> Option<Manifest> {
     let envelope = Envelope::decode(&store.envelope(&digest).ok()??).ok()?;
-    postcard::from_bytes(&envelope.manifest).ok().filter(|_| envelope.digest() == digest)
+    decode::from_bytes(&envelope.manifest).ok().filter(|_| envelope.digest() == digest)
 }

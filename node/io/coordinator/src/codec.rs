@@ -3,6 +3,7 @@
 //! A value is one format byte and a postcard record. A value that is read must be within the size limit,
 //! have a known format and have no trailing bytes. Anything else is reported as corrupt and never panics.
 
+use cairn_merkle::decode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -41,7 +42,7 @@ pub fn decode<T: DeserializeOwned>(value: &[u8]) -> Result<T, String> {
     if format != FORMAT {
         return Err(format!("format {format}, but this build supports {FORMAT}"));
     }
-    let (record, rest) = postcard::take_from_bytes::<T>(body)
+    let (record, rest) = decode::take_from_bytes::<T>(body)
         .map_err(|error| format!("not a record of format {format}: {error}"))?;
     if !rest.is_empty() {
         return Err(format!("{} trailing bytes after the record", rest.len()));

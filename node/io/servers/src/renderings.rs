@@ -2,7 +2,7 @@
 //!
 //! The file is a format byte, then a postcard list of bundle digests with their renderings, newest first.
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 
 use crate::access::Access;
 use crate::render::Rendered;
@@ -16,7 +16,7 @@ const BYTES_MAX: usize = 96 << 20;
 
 fn read(home: &Root) -> Result<Vec<(Digest, Vec<Rendered>)>> {
     let bytes = home.read(PATH)?.unwrap_or_default();
-    let list = bytes.strip_prefix(&[FORMAT]).and_then(|body| postcard::from_bytes(body).ok());
+    let list = bytes.strip_prefix(&[FORMAT]).and_then(|body| decode::from_bytes(body).ok());
     Ok(list.unwrap_or_default())
 }
 

@@ -3,7 +3,7 @@
 //! redb verifies its own pages only during repair. The checksum detects corruption between repairs, before
 //! the record is used.
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -67,7 +67,7 @@ fn split_checked(bytes: &[u8]) -> Result<(u8, &[u8]), DecodeError> {
 }
 
 fn read<T: DeserializeOwned>(body: &[u8]) -> Result<T, DecodeError> {
-    match postcard::take_from_bytes(body) {
+    match decode::take_from_bytes(body) {
         Ok((record, [])) => Ok(record),
         Ok((_, rest)) => Err(DecodeError::Damaged(format!("{} trailing bytes", rest.len()))),
         Err(error) => Err(DecodeError::Damaged(error.to_string())),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::trust::Role;
 use cairn_gossip::{Fault, Signature, notice};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 
 use crate::identity::{Signed, Verifier};
 
@@ -23,7 +23,7 @@ impl Kind {
 
     /// Decodes the envelope without checking its signature.
     pub(crate) fn open(&self, bytes: &[u8]) -> Result<notice::Signed, Fault> {
-        let read = postcard::take_from_bytes::<notice::Signed>(bytes);
+        let read = decode::take_from_bytes::<notice::Signed>(bytes);
         read.map(|(signed, _rest)| signed).map_err(|error| Fault::malformed(self.label, &error))
     }
 

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cairn_bundle::key::PublicKey;
 use cairn_bundle::trust::{Keyring, SignedKeyList};
 use cairn_gossip::{Address, FleetId};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -114,7 +114,7 @@ impl JoinString {
     }
 
     fn from_record(bytes: &[u8]) -> Option<JoinString> {
-        let record: Record<'_> = postcard::from_bytes(bytes).ok()?;
+        let record: Record<'_> = decode::from_bytes(bytes).ok()?;
         parse_secrets(std::str::from_utf8(record.cluster_key).ok()?).ok()?;
         let root = PublicKey::from_bytes(&record.root).ok()?;
         Some(JoinString {

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_gossip::directive::CHANNEL_BYTES_MAX;
 use cairn_gossip::{Fault, Notice, NoticeInfo};
+use cairn_merkle::decode;
 use cairn_timers::ledger::Progress;
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +52,7 @@ impl TimerCheckpoint {
     fn decode(bytes: &[u8]) -> Result<TimerCheckpoint, Fault> {
         let checkpoint: TimerCheckpoint = match bytes.split_first() {
             Some((&CHECKPOINT_FORMAT, body)) => {
-                let read = postcard::take_from_bytes(body);
+                let read = decode::take_from_bytes(body);
                 read.map(|(read, _rest)| read).map_err(|error| Fault::malformed(LABEL, &error))?
             }
             Some((format, _)) => {
@@ -97,7 +98,7 @@ impl Verifier {
     /// Ignores trailing fields added by later releases.
     pub fn timer_progress(&self, channel: &str, value: Bytes) -> Result<Progress, Fault> {
         let body = PROGRESS.verify(self, &value)?;
-        match postcard::take_from_bytes::<(u8, &str, Progress)>(&body) {
+        match decode::take_from_bytes::<(u8, &str, Progress)>(&body) {
             Ok(((PROGRESS_FORMAT, name, progress), _rest)) if name == channel => Ok(progress),
             _ => {
                 let reason = format!("not a record of format {PROGRESS_FORMAT} for {channel}");

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -263,7 +264,7 @@ impl Catalog {
             .split_first_chunk()
             .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
         let Some((catalog, rest)) = parts else { return invalid("its catalog is truncated") };
-        let catalog = match postcard::take_from_bytes::<Catalog>(catalog) {
+        let catalog = match decode::take_from_bytes::<Catalog>(catalog) {
             Ok((catalog, [])) => catalog,
             Ok(_) => return invalid("its catalog has trailing bytes"),
             Err(error) => return invalid(format!("its catalog does not decode: {error}")),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 use super::TrustError;
@@ -44,7 +45,7 @@ impl Approvals {
     /// Reads the section if `bytes` begin with it, and returns the remaining bytes.
     pub(super) fn take(bytes: &[u8]) -> Result<(Approvals, &[u8]), TrustError> {
         match bytes {
-            [TAG, rest @ ..] => postcard::take_from_bytes(rest).map_err(TrustError::malformed),
+            [TAG, rest @ ..] => decode::take_from_bytes(rest).map_err(TrustError::malformed),
             _ => Ok((Approvals::default(), bytes)),
         }
     }

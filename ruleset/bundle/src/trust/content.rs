@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -239,8 +239,7 @@ impl Draft {
 
     /// Decodes a list without validating its contents.
     pub(super) fn decode(bytes: &[u8]) -> Result<Draft, TrustError> {
-        let (list, rest) =
-            postcard::take_from_bytes::<List>(bytes).map_err(TrustError::malformed)?;
+        let (list, rest) = decode::take_from_bytes::<List>(bytes).map_err(TrustError::malformed)?;
         let (approvals, rest) = Approvals::take(rest)?;
         let mut has_unknown_fields = !rest.is_empty();
         let has_unknown = &mut has_unknown_fields;
@@ -254,7 +253,7 @@ impl Draft {
         let mut rulesets = BTreeMap::new();
         for part in &list.entries {
             let (mut entry, mut rest) = part.take::<Entry>("a key")?;
-            if let Ok((Scope { roles, channels }, after)) = postcard::take_from_bytes(rest) {
+            if let Ok((Scope { roles, channels }, after)) = decode::take_from_bytes(rest) {
                 entry.roles.extend(roles);
                 entry.roles.sort_unstable_by_key(|role| role & !UNDER_APPROVAL);
                 scopes.insert(entry.key.id(), channels);
@@ -329,7 +328,7 @@ impl Part {
                 "{what} has format {found}, this build reads format {PART_FORMAT}"
             )));
         }
-        postcard::take_from_bytes(&self.fields)
+        decode::take_from_bytes(&self.fields)
             .map_err(|error| TrustError::malformed(format!("{what}: {error}")))
     }
 }
@@ -398,7 +397,7 @@ impl Rulesets {
 
     /// Reads the names from the last bytes of a part, if it has any.
     fn read(bytes: &[u8], has_unknown: &mut bool) -> Option<Vec<String>> {
-        let (names, rest) = match postcard::take_from_bytes(bytes) {
+        let (names, rest) = match decode::take_from_bytes(bytes) {
             Ok((Rulesets { tag: Rulesets::TAG, names }, rest)) => (Some(names), rest),
             _ => (None, bytes),
         };

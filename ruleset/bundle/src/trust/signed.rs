@@ -1,5 +1,6 @@
 //! A key list with the root's signature: the bytes in `keys.list` and in gossip.
 
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 use crate::key::{PublicKey, SecretKey, Signature};
@@ -154,7 +155,7 @@ fn check_length(actual: usize) -> Result<(), TrustError> {
 }
 
 fn take_all<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, TrustError> {
-    match postcard::take_from_bytes(bytes) {
+    match decode::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(TrustError::malformed(format!("{} bytes after its end", rest.len()))),
         Err(error) => Err(TrustError::malformed(error)),

@@ -1,5 +1,7 @@
 //! Mutations of wire formats: overlong number encodings, and manifests with a recomputed root.
 
+use cairn_merkle::decode;
+
 use super::Plain;
 use super::rng::Rng;
 use crate::inclusion;
@@ -40,7 +42,7 @@ fn pad_varint(bytes: &mut Vec<u8>, max: usize, rng: &mut Rng) -> bool {
 
 /// Recomputes the manifest's Merkle root from its fragments.
 fn recompute_root(bytes: &mut [u8]) {
-    let Ok((manifest, _)) = postcard::take_from_bytes::<Manifest>(bytes) else { return };
+    let Ok((manifest, _)) = decode::take_from_bytes::<Manifest>(bytes) else { return };
     let (old, new) = (manifest.root.0, inclusion::root(&manifest.fragments).0);
     let found = bytes.windows(old.len()).position(|window| window == old);
     if let Some(target) = found.and_then(|at| bytes.get_mut(at..at + old.len())) {

@@ -28,6 +28,7 @@ pub mod notices;
 
 use bytes::Bytes;
 use cairn_gossip::Verify;
+use cairn_merkle::decode;
 use cairn_types::durability::SkippedRecord;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -70,7 +71,7 @@ pub(crate) fn encode(record: &impl Serialize) -> Bytes {
 pub(crate) fn decode<T: DeserializeOwned>(value: &[u8], bytes_max: usize) -> Result<T, String> {
     match value.split_first() {
         _ if value.len() > bytes_max => Err(format!("more than {bytes_max} bytes")),
-        Some((&FORMAT, body)) => match postcard::take_from_bytes(body) {
+        Some((&FORMAT, body)) => match decode::take_from_bytes(body) {
             Ok((record, _later)) => Ok(record),
             Err(error) => Err(format!("not a record of format {FORMAT}: {error}")),
         },

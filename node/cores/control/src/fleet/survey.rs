@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use cairn_gossip::{Address, NodeId, Peer};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_types::preview::{Amounts, Pair, Totals};
 use cairn_types::traffic::{Coverage, Missing, VersionTraffic, total};
 use serde::{Deserialize, Serialize};
@@ -55,7 +55,7 @@ impl SurveyRequest {
 
     /// Decodes a request. For one that this release does not support, the error is the reply to send.
     pub fn decode(bytes: &[u8]) -> Result<SurveyRequest, Reply> {
-        postcard::from_bytes(bytes).map_err(|_| Reply::Failed("its release is too old".to_owned()))
+        decode::from_bytes(bytes).map_err(|_| Reply::Failed("its release is too old".to_owned()))
     }
 }
 
@@ -75,7 +75,7 @@ impl Reply {
     }
 
     pub fn decode(bytes: &[u8]) -> Reply {
-        postcard::from_bytes(bytes)
+        decode::from_bytes(bytes)
             .unwrap_or_else(|_| Reply::Failed("its answer is unreadable".to_owned()))
     }
 

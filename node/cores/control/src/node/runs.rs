@@ -8,6 +8,7 @@ use cairn_games::{
     Alarm, CleanExits, Counter, Counts, Hangs, Ledger, Membership, Runs, Subject, Verdict, Watch,
 };
 use cairn_gossip::{Replica, Time};
+use cairn_merkle::decode;
 use cairn_types::reader::Connections;
 use cairn_types::traffic::ProgramRuns;
 use serde::{Deserialize, Serialize};
@@ -88,7 +89,7 @@ impl Saved {
     fn decode(bytes: &[u8]) -> Option<Saved> {
         type Alarms = BTreeMap<String, Alarm>;
         let (mut saved, mut rest) =
-            postcard::take_from_bytes::<Saved>(bytes.strip_prefix(&[FORMAT])?).ok()?;
+            decode::take_from_bytes::<Saved>(bytes.strip_prefix(&[FORMAT])?).ok()?;
         let (exits, mut alarms): (Vec<CleanExits>, Alarms) = take_or_default(&mut rest);
         let followers = take_or_default(&mut rest);
         let (hangs, hang_alarms): (Vec<Hangs>, Alarms) = take_or_default(&mut rest);

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cairn_gossip::directive::Unreported;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{ChannelRecord, Directive, Fault, Notice, NoticeInfo, Replica};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_types::channels::{Channel, Rollback};
 use serde::{Deserialize, Serialize};
 
@@ -51,8 +51,8 @@ impl Receipt {
             return Err(Fault::OverLimit { subject: "receipt bytes", actual, max });
         }
         let malformed = |error| Fault::malformed(DOCUMENT, &error);
-        let signed: Signed = postcard::from_bytes(&notice.body).map_err(malformed)?;
-        match postcard::take_from_bytes::<(u8, Receipt)>(&signed.body).map_err(malformed)?.0 {
+        let signed: Signed = decode::from_bytes(&notice.body).map_err(malformed)?;
+        match decode::take_from_bytes::<(u8, Receipt)>(&signed.body).map_err(malformed)?.0 {
             (FORMAT, receipt) => Ok((receipt, signed)),
             (other, _) => Err(Fault::UnknownFormat {
                 subject: DOCUMENT,

@@ -4,6 +4,7 @@
 //! Each release reads the fields that it knows, and ignores the bytes after them. Fields have no lengths, so
 //! nothing after a malformed one can be located.
 
+use cairn_merkle::decode;
 use serde::de::DeserializeOwned;
 
 use super::field::{Field, Visitor, append};
@@ -89,7 +90,7 @@ pub(super) fn write(report: &mut Report, has_entries: bool) -> Vec<u8> {
 
 /// Decodes the fields, and returns the bytes after them.
 pub(super) fn read(bytes: &[u8]) -> Option<(Report, &[u8])> {
-    let ((name, channels), rest) = postcard::take_from_bytes(bytes).ok()?;
+    let ((name, channels), rest) = decode::take_from_bytes(bytes).ok()?;
     let mut report = Report { name, channels, ..Report::default() };
     let mut reader = Reader { rest, malformed: None };
     base_fields(&mut report, &mut reader);
@@ -125,7 +126,7 @@ impl Visitor<&'static str> for Reader<'_> {
         if self.rest.is_empty() {
             return;
         }
-        match postcard::take_from_bytes(std::mem::take(&mut self.rest)) {
+        match decode::take_from_bytes(std::mem::take(&mut self.rest)) {
             Ok(taken) => (*value, self.rest) = taken,
             Err(_) => self.malformed = Some(name),
         }
@@ -134,7 +135,7 @@ impl Visitor<&'static str> for Reader<'_> {
 
 /// Returns the next field of a stored append-only record, or its default if the writer's release lacks it.
 pub(crate) fn take_or_default<T: Default + DeserializeOwned>(rest: &mut &[u8]) -> T {
-    let (field, after) = postcard::take_from_bytes(std::mem::take(rest)).unwrap_or_default();
+    let (field, after) = decode::take_from_bytes(std::mem::take(rest)).unwrap_or_default();
     *rest = after;
     field
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use cairn_games::Runs;
+use cairn_merkle::decode;
 
 use super::Report;
 use super::field::{Field, Visitor, append};
@@ -46,7 +47,7 @@ pub(super) fn write(report: &mut Report) -> Vec<u8> {
 
 pub(super) fn read(report: &mut Report, mut bytes: &[u8]) {
     let mut reader = Reader::default();
-    while let Ok(((tag, value), rest)) = postcard::take_from_bytes(bytes) {
+    while let Ok(((tag, value), rest)) = decode::take_from_bytes(bytes) {
         reader.values.insert(tag, value);
         bytes = rest;
     }
@@ -84,7 +85,7 @@ struct Reader<'a> {
 impl Visitor<Tag> for Reader<'_> {
     fn field<T: Field>(&mut self, tag: Tag, value: &mut T) {
         let Some(encoded) = self.values.get(&tag) else { return };
-        match postcard::from_bytes(encoded) {
+        match decode::from_bytes(encoded) {
             Ok(decoded) => *value = decoded,
             Err(_) => self.malformed.push(tag),
         }

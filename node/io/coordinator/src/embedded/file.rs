@@ -10,7 +10,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 
 use super::state::Durable;
 use crate::CoordinatorError;
@@ -140,7 +140,7 @@ fn decode(bytes: &[u8]) -> Result<Durable, DecodeError> {
     if Digest::of(body).as_bytes() != &header[1..] {
         return damaged("checksum mismatch".to_owned());
     }
-    match postcard::take_from_bytes(body) {
+    match decode::take_from_bytes(body) {
         Ok((durable, [])) => Ok(durable),
         Ok((_, rest)) => damaged(format!("{} trailing bytes", rest.len())),
         Err(error) => damaged(error.to_string()),

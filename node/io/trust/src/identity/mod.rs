@@ -23,7 +23,7 @@ use cairn_gossip::{
     BlobRef, BundleHead, BundleRef, Directive, Epoch, Fault, NodeId, Notice, Policy, Sign,
     Signature, SignedDirective, notice,
 };
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 
 pub use cairn_control::EPOCHS_KEPT;
 pub use offer::{OFFER_BYTES_MAX, OFFER_FORMAT, Offer};
@@ -122,16 +122,16 @@ pub fn sign_epoch(epoch: Epoch, revoked: usize, controller: &SecretKey, now: Sys
 
 /// Returns the time since an epoch began, including any clock skew between its signer and this host.
 pub fn epoch_age(notice: &Notice, now: SystemTime) -> Option<Duration> {
-    let signed: notice::Signed = postcard::from_bytes(&notice.body).ok()?;
-    let ((_, began_s), _) = postcard::take_from_bytes::<(Epoch, u64)>(&signed.body).ok()?;
+    let signed: notice::Signed = decode::from_bytes(&notice.body).ok()?;
+    let ((_, began_s), _) = decode::take_from_bytes::<(Epoch, u64)>(&signed.body).ok()?;
     now.duration_since(UNIX_EPOCH + Duration::from_secs(began_s)).ok()
 }
 
 /// Returns the number of revoked controller keys when an epoch was signed; 0 for epochs from before 0.3.
 pub fn epoch_revocations(notice: &Notice) -> usize {
-    let signed = postcard::from_bytes::<notice::Signed>(&notice.body).ok();
+    let signed = decode::from_bytes::<notice::Signed>(&notice.body).ok();
     let fields = signed.and_then(|signed| {
-        Some(postcard::take_from_bytes::<(Epoch, u64, usize)>(&signed.body).ok()?.0)
+        Some(decode::take_from_bytes::<(Epoch, u64, usize)>(&signed.body).ok()?.0)
     });
     fields.map_or(0, |(.., revoked)| revoked)
 }

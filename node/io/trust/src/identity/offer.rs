@@ -13,6 +13,7 @@
 use bytes::Bytes;
 use cairn_bundle::envelope::ENVELOPE_BYTES_MAX;
 use cairn_gossip::{BundleHead, Fault};
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 /// The first byte of a streamed upload.
@@ -42,7 +43,7 @@ impl Offer {
     /// Decodes exactly one offer from the bytes after the format and length. Does not verify signatures.
     pub fn decode(bytes: &[u8]) -> Result<Offer, Fault> {
         let subject = "bundle upload";
-        let (offer, rest) = postcard::take_from_bytes::<Offer>(bytes)
+        let (offer, rest) = decode::take_from_bytes::<Offer>(bytes)
             .map_err(|error| Fault::malformed(subject, &error))?;
         if !rest.is_empty() {
             return Err(Fault::Trailing { subject, extra_bytes: rest.len() });

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use cairn_gossip::{BundleHead, Fault};
+use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};
 
 /// The format of a [`Package`] that this build writes, and the only one it reads.
@@ -34,7 +35,7 @@ impl Package {
             let (actual, supported) = (u16::from(format), u16::from(PACKAGE_FORMAT));
             return Err(Fault::UnknownFormat { subject, actual, supported });
         }
-        let (package, rest) = postcard::take_from_bytes::<Package>(body)
+        let (package, rest) = decode::take_from_bytes::<Package>(body)
             .map_err(|error| Fault::malformed(subject, &error))?;
         if !rest.is_empty() {
             return Err(Fault::Trailing { subject, extra_bytes: rest.len() });

@@ -17,7 +17,7 @@ use cairn_gossip::{
     Batch, BundleHead, Directive, Epoch, Fault, NodeId, Notice, NoticeInfo, Signature, SignedBatch,
     SignedDirective, Verify, notice,
 };
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_types::keys::KeyListOutcome;
 use cairn_types::signers::{KeyNames, Signer};
 
@@ -331,8 +331,7 @@ impl Verify for Verifier {
         match notice.kind {
             Notice::EPOCH => {
                 let malformed = |e| Fault::malformed("epoch", &e);
-                let signed: notice::Signed =
-                    postcard::from_bytes(&notice.body).map_err(malformed)?;
+                let signed: notice::Signed = decode::from_bytes(&notice.body).map_err(malformed)?;
                 let epoch = Signed {
                     label: "epoch",
                     domain: EPOCH_DOMAIN,
@@ -343,7 +342,7 @@ impl Verify for Verifier {
                 self.verify_role(Role::Controller, &epoch, &Digest::of(&signed.body))?;
                 // Ignore trailing fields added by later releases.
                 let (epoch, _rest) =
-                    postcard::take_from_bytes::<Epoch>(&signed.body).map_err(malformed)?;
+                    decode::take_from_bytes::<Epoch>(&signed.body).map_err(malformed)?;
                 let max = epoch.number.saturating_sub(EPOCHS_KEPT);
                 if epoch.horizon > max {
                     let (actual, max) = (u64::from(epoch.horizon), u64::from(max));

@@ -5,6 +5,7 @@ use std::io;
 
 use cairn_bundle::key::{PublicKey, SecretKey, Signature};
 use cairn_bundle::trust::{Keyring, SignedKeyList};
+use cairn_merkle::decode;
 use rustls::ConnectionCommon;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -76,5 +77,5 @@ pub(super) async fn read<T: DeserializeOwned>(
     let length = stream.read_u16().await?;
     let mut body = vec![0; usize::from(length)];
     stream.read_exact(&mut body).await?;
-    postcard::from_bytes(&body).map_err(io::Error::other)
+    decode::from_bytes(&body).map_err(io::Error::other)
 }

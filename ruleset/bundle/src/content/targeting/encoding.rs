@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_merkle::decode;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
@@ -32,7 +33,7 @@ impl Targeting {
                 "its targeting has format {format}, and this build reads {FORMAT}"
             ));
         };
-        match postcard::take_from_bytes::<Targeting>(body) {
+        match decode::take_from_bytes::<Targeting>(body) {
             Ok((targeting, [])) => targeting.check().map(|()| targeting),
             Ok(_) => invalid("its targeting has trailing bytes"),
             Err(error) => invalid(format!("its targeting does not decode: {error}")),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_gossip::{Fault, NoticeInfo, Peer};
+use cairn_merkle::decode;
 use cairn_types::health::{Code, Finding, Severity};
 use cairn_types::text::plural;
 use serde::{Deserialize, Serialize};
@@ -78,7 +79,7 @@ impl Outbox {
     pub fn decode(bytes: &[u8]) -> Result<Outbox, Fault> {
         match bytes.split_first() {
             Some((&FORMAT, body)) => {
-                let (mut outbox, mut rest): (Outbox, _) = postcard::take_from_bytes(body)
+                let (mut outbox, mut rest): (Outbox, _) = decode::take_from_bytes(body)
                     .map_err(|error| Fault::malformed(DOCUMENT, &error))?;
                 let (messages, announced): Tail = crate::report::take_or_default(&mut rest);
                 for (index, message) in messages {

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{Fault, Notice};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_types::kills::Seen;
 use serde::{Deserialize, Serialize};
 
@@ -67,8 +67,9 @@ impl Kill {
     /// The bytes are malformed, oversized or of an unknown format. Never panics.
     pub fn decode(bytes: &[u8]) -> Result<Kill, Fault> {
         let (mut kill, rest): (Kill, _) = match bytes.split_first() {
-            Some((&FORMAT, body)) => postcard::take_from_bytes(body)
-                .map_err(|error| Fault::malformed(DOCUMENT, &error))?,
+            Some((&FORMAT, body)) => {
+                decode::take_from_bytes(body).map_err(|error| Fault::malformed(DOCUMENT, &error))?
+            }
             Some((format, _)) => {
                 let (actual, supported) = (u16::from(*format), u16::from(FORMAT));
                 return Err(Fault::UnknownFormat { subject: DOCUMENT, actual, supported });
@@ -76,7 +77,7 @@ impl Kill {
             None => return Err(Fault::malformed(DOCUMENT, &"it is empty")),
         };
         kill.check(bytes.len())?;
-        if let Ok(((seen, rules), _later)) = postcard::take_from_bytes(rest) {
+        if let Ok(((seen, rules), _later)) = decode::take_from_bytes(rest) {
             (kill.seen, kill.rules) = (Some(seen), rules);
         }
         Ok(kill)
@@ -154,7 +155,7 @@ impl Record {
 
     /// Returns the embedded kill, if this record is an expiry.
     pub(crate) fn expired_kill(&self) -> Result<Option<Record>, Fault> {
-        let decode = |bytes: &Bytes| match postcard::take_from_bytes(bytes) {
+        let decode = |bytes: &Bytes| match decode::take_from_bytes(bytes) {
             Ok((signed, [])) => Record::new(signed),
             Ok((_, rest)) => Err(Fault::Trailing { subject: DOCUMENT, extra_bytes: rest.len() }),
             Err(error) => Err(Fault::malformed(DOCUMENT, &error)),

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use cairn_gossip::notice::Signed;
 use cairn_gossip::{Fault, Notice, NoticeInfo};
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_types::kills::Seen;
 
 use super::record::{DOCUMENT, Kill, Record};
@@ -34,9 +34,9 @@ impl Register {
     /// # Errors
     /// The bytes are malformed, or the records are not concurrent. Never panics.
     pub fn decode(notice: &Notice) -> Result<Register, Fault> {
-        let (latest, rest) = postcard::take_from_bytes(&notice.body)
+        let (latest, rest) = decode::take_from_bytes(&notice.body)
             .map_err(|error| Fault::malformed(DOCUMENT, &error))?;
-        let concurrent: Vec<Signed> = match postcard::take_from_bytes(rest) {
+        let concurrent: Vec<Signed> = match decode::take_from_bytes(rest) {
             _ if rest.is_empty() => Vec::new(),
             Ok((concurrent, [])) => concurrent,
             _ => return Err(Fault::Trailing { subject: DOCUMENT, extra_bytes: rest.len() }),

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_games::{Adoption, GameState, Tally};
 use cairn_gossip::NodeId;
-use cairn_merkle::Digest;
+use cairn_merkle::{Digest, decode};
 use cairn_types::error_rate::ErrorSample;
 use serde::{Deserialize, Serialize};
 
@@ -119,7 +119,7 @@ impl Evidence {
     /// # Errors
     /// The record has another format, or belongs to another channel.
     pub fn decode(channel: &str, bytes: &[u8]) -> Result<Evidence, String> {
-        match postcard::take_from_bytes::<(u8, &str, Evidence)>(bytes) {
+        match decode::take_from_bytes::<(u8, &str, Evidence)>(bytes) {
             Ok(((FORMAT, of, evidence), mut rest)) if of == channel => {
                 let (silent, withdrawn) = take_or_default(&mut rest);
                 Ok(Evidence { silent, withdrawn, ..evidence })

@@ -14,6 +14,7 @@ use cairn_coordinator::{
     Coordinator, CoordinatorError, NodeRecord, Revision, VersionRecord, WatchEvent,
 };
 use cairn_gossip::{Address, BundleHead, ChannelRecord, Input, NodeId, Replica, Verify as _};
+use cairn_merkle::decode;
 use cairn_store::Store;
 use cairn_trust::identity::Verifier;
 use cairn_types::durability::SkippedRecord;
@@ -309,7 +310,7 @@ impl Coordination {
             }
             WatchEvent::Version(record) => {
                 // Only a head that matches its record is worth verifying.
-                let head = postcard::from_bytes::<BundleHead>(&record.head).ok();
+                let head = decode::from_bytes::<BundleHead>(&record.head).ok();
                 self.versions.extend(head.filter(|head| VersionRecord::from(head) == record));
                 if control.election().is_synced() || self.versions.len() >= VERSIONS_GROUP_MAX {
                     self.store_versions(fx);

@@ -1,6 +1,8 @@
 //! The fuzz target for the reader of the write-ahead log.
 #![allow(clippy::unwrap_used, reason = "a panic is a finding")]
 
+use cairn_merkle::decode;
+
 use super::{BLOCK_BYTES, FILE_BYTES, Row, Salt, decode, encode};
 
 const SALT: Salt = [7; 16];
@@ -12,7 +14,7 @@ const RECORDS: usize = 6;
 /// The reader must return only intact rows, in order, and report every record that is missing before one of them.
 pub fn fuzz_wal(data: &[u8]) {
     // A checksum does not stop the writer's own mistakes.
-    let _ = postcard::from_bytes::<Vec<Row>>(data);
+    let _ = decode::from_bytes::<Vec<Row>>(data);
     let Some((sizes, damage)) = data.split_first_chunk::<RECORDS>() else { return };
     let value_of = |position: usize| vec![sizes[position]; usize::from(sizes[position]) * 40];
     let mut file = Vec::new();
