@@ -156,7 +156,7 @@ pub const BUGS: [SeededDefect; 36] = [
         "snapshot_reuses_ids",
         "real: a node restored from a snapshot reuses event ids",
         &["I2", "I4", "I10"],
-        460,
+        5,
     ),
     defect(
         Bug::DamagedCountsAsHeld,

@@ -39,7 +39,7 @@ impl World {
             Fault::Replace => self.replace(victim),
             Fault::Snapshot => self.take_snapshot(victim),
             Fault::Rewind => self.rewind(victim),
-            Fault::Clone => self.clone_disk(other, victim),
+            Fault::Clone => self.clone_disk(other, victim, rng),
             Fault::BitRot => self.corrupt_file(victim, rng),
             Fault::FullDisk => self.fill_disk(victim),
             Fault::FailedSync => self.fail_next_sync(victim),

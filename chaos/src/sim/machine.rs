@@ -78,10 +78,15 @@ impl World {
         is_lost
     }
 
-    /// Overwrites a disk with a copy of another host's, including its key.
-    pub(super) fn clone_disk(&mut self, from: usize, to: usize) -> bool {
+    /// Overwrites a disk with a copy of another host's, including its key. That host is often stopped for the
+    /// copy, so that both start again with the same count of starts.
+    pub(super) fn clone_disk(&mut self, from: usize, to: usize, rng: &mut Rng) -> bool {
         let is_lost = from != to && self.lose_disk(to);
         if is_lost {
+            let source = &self.nodes[from];
+            if source.is_up() && !source.has_blocked_writes(self.now) && rng.percent(50) {
+                self.crash(from);
+            }
             let disk = self.nodes[from].disk.copy();
             self.nodes[to].replace_disk(disk, self.last_host);
         }
