@@ -39,7 +39,7 @@ fn xlsx(rows: &str) -> Vec<u8> {
         )
     };
     let sheets = r#"<sheets><sheet name="a" sheetId="1" r:id="r"/></sheets>"#;
-    let styles = r#"<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="3"/><xf numFmtId="46"/></cellXfs></styleSheet>"#;
+    let styles = r#"<styleSheet><cellXfs><xf numFmtId="0"/><xf numFmtId="14"/><xf numFmtId="3"/><xf numFmtId="46"/><xf numFmtId="5"/></cellXfs></styleSheet>"#;
     zipped(&[
         ("_rels/.rels", link("officeDocument", "xl/workbook.xml")),
         ("xl/workbook.xml", format!(r#"<workbook xmlns:r="{kinds}">{sheets}</workbook>"#)),
@@ -115,7 +115,8 @@ fn xlsx_times_are_hours_minutes_and_seconds() {
 
 #[test]
 fn a_number_with_separators_in_a_list_column_is_a_warning() {
-    let xlsx_rows = r#"<row><c><v>101102</v></c></row><row><c s="2"><v>101103</v></c></row>"#;
+    let xlsx_rows = r#"<row><c><v>101102</v></c></row><row><c s="2"><v>101103</v></c></row>
+        <row><c s="4"><v>1200</v></c></row>"#;
     let ods_rows = r#"<row><cell office:value="101102"><text:p>101102</text:p></cell></row>
         <row><cell office:value="101103"><text:p>101,103</text:p></cell></row>"#;
     let folder = tempfile::tempdir().unwrap();

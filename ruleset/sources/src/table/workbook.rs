@@ -5,7 +5,9 @@ use std::io::{Cursor, Read as _};
 
 use cairn_ruleset::data::{CellKind, Grid, Layout, Problem};
 use cairn_ruleset::scope::quote;
-use calamine::{Data, ExcelDateTime, Reader, SheetType, SheetVisible, Xls, XlsOptions, Xlsb, Xlsx};
+use calamine::{
+    Data, ExcelDateTime, NumberFormat, Reader, SheetType, SheetVisible, Xls, XlsOptions, Xlsb, Xlsx,
+};
 use zip::ZipArchive;
 
 use super::ods;
@@ -165,9 +167,7 @@ fn xlsx(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
         }
         // calamine returns either formulas or styles, so the styles take a second pass.
         let formats = cells.styles().iter().map(|style| style.number_format.as_ref());
-        let is_grouped: Vec<bool> = formats
-            .map(|format| format.is_some_and(|one| one.format_code.contains("#,#")))
-            .collect();
+        let is_grouped = Vec::from_iter(formats.map(|format| format.is_some_and(may_be_list)));
         drop(cells);
         if is_grouped.contains(&true) {
             let mut cells = book.worksheet_cells_reader(title).map_err(damaged)?;
@@ -179,6 +179,11 @@ fn xlsx(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
         }
         Ok(())
     })
+}
+
+/// Whether typing a list such as `101,102` can result in this format. The built-in currencies, 5 to 8, cannot.
+fn may_be_list(format: &NumberFormat) -> bool {
+    format.format_code.contains("#,#") && !matches!(format.format_id, Some(5..=8))
 }
 
 fn xlsb(bytes: &[u8], sheets: &mut Sheets<'_>) -> Result<(), Problem> {
