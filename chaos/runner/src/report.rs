@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::outcome::{
     GAMES, INVARIANTS, Latency, Outcome, REQUESTS, ROLLOUTS, StepRecord, Unfinished, format_time,
@@ -39,7 +39,7 @@ pub fn page(runs: &[Result<Outcome, Unfinished>]) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 title { "Cairn under faults" }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 h1 { "Cairn under faults" }
@@ -59,7 +59,7 @@ pub fn page(runs: &[Result<Outcome, Unfinished>]) -> String {
     .into_string()
 }
 
-fn summary(runs: &[Result<Outcome, Unfinished>]) -> Markup {
+fn summary(runs: &[Result<Outcome, Unfinished>]) -> Html {
     let scenarios =
         |count| if count == 1 { "1 scenario".to_owned() } else { format!("{count} scenarios") };
     let finished = runs.iter().flatten().count();
@@ -85,13 +85,13 @@ fn summary(runs: &[Result<Outcome, Unfinished>]) -> Markup {
     }
 }
 
-fn verdict(passed: bool) -> Markup {
+fn verdict(passed: bool) -> Html {
     html! {
         @if passed { span class="good" { "✓ held" } } @else { span class="bad" { "✗ violated" } }
     }
 }
 
-fn contents(runs: &[Result<Outcome, Unfinished>]) -> Markup {
+fn contents(runs: &[Result<Outcome, Unfinished>]) -> Html {
     html! {
         table {
             tr { th { "scenario" } th { "hosts" } th { "slowest recovery" } th { "invariants" } }
@@ -119,7 +119,7 @@ fn contents(runs: &[Result<Outcome, Unfinished>]) -> Markup {
     }
 }
 
-fn error_section(run: &Unfinished) -> Markup {
+fn error_section(run: &Unfinished) -> Html {
     html! {
         h2 { (run.scenario.name) }
         p { (run.scenario.about) }
@@ -130,7 +130,7 @@ fn error_section(run: &Unfinished) -> Markup {
     }
 }
 
-fn outcome_section(outcome: &Outcome) -> Markup {
+fn outcome_section(outcome: &Outcome) -> Html {
     let latency =
         |quantile| outcome.latency_quantile(quantile).map_or_else(|| "–".to_owned(), format_time);
     html! {
@@ -159,7 +159,7 @@ fn outcome_section(outcome: &Outcome) -> Markup {
     }
 }
 
-fn invariants(outcome: &Outcome) -> Markup {
+fn invariants(outcome: &Outcome) -> Html {
     let rollouts = outcome.scenario.has_staged_rollout().then_some(ROLLOUTS);
     let games = GAMES.into_iter().filter(|_| outcome.scenario.layout().has_games());
     let checks = INVARIANTS.into_iter().chain(games).chain([REQUESTS]).chain(rollouts);
@@ -188,7 +188,7 @@ fn axis_end(outcome: &Outcome) -> Duration {
     outcome.timeline.iter().map(|record| record.to).fold(outcome.scenario.end(), Duration::max)
 }
 
-fn timeline(outcome: &Outcome) -> Markup {
+fn timeline(outcome: &Outcome) -> Html {
     let end = axis_end(outcome).as_secs_f64();
     let position = |record: &StepRecord| {
         let (from, to) = (record.from.as_secs_f64(), record.to.as_secs_f64());
@@ -227,7 +227,7 @@ fn height(time: f64) -> f64 {
     ((time.max(SCALE[0].0).log10() - low) / (high - low)).min(1.0)
 }
 
-fn chart(outcome: &Outcome) -> Markup {
+fn chart(outcome: &Outcome) -> Html {
     let end = axis_end(outcome).as_secs_f64();
     let at = |time: Duration| format!("{:.1}", time.as_secs_f64() / end * WIDTH);
     let faults = outcome.timeline.iter().filter(|record| record.is_fault);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 /// Results by row and contender.
 pub(crate) struct Table {
@@ -102,7 +102,7 @@ impl Table {
         let view = format!("0 0 {WIDTH} {}", height + 10);
         html! {
             svg xmlns="http://www.w3.org/2000/svg" viewBox=(view) role="img" {
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
                 rect class="back" width="100%" height="100%" {}
                 @for group in groups { (group) }
             }
@@ -110,7 +110,7 @@ impl Table {
         .into_string()
     }
 
-    fn group(&self, row: &Row, top: usize) -> Markup {
+    fn group(&self, row: &Row, top: usize) -> Html {
         let longest = row.values.iter().flatten().copied().fold(f64::MIN_POSITIVE, f64::max);
         let measured = row.values.iter().enumerate();
         let measured = measured.filter_map(|(column, value)| Some((column, (*value)?)));

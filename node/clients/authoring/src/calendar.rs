@@ -17,7 +17,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::suggest;
 use cairn_types::text::plural;
-use maud::Markup;
+use maud::Html;
 use serde::Serialize;
 
 use super::version::Version;
@@ -121,7 +121,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 ///
 /// # Errors
 /// Exit code 2 for an invalid period or zone.
-pub fn markup(contents: &Contents, [from, to, zone_name]: [&str; 3]) -> Result<Markup, Failure> {
+pub fn markup(contents: &Contents, [from, to, zone_name]: [&str; 3]) -> Result<Html, Failure> {
     let zone_name = if zone_name.is_empty() { default_zone(&contents.timers) } else { zone_name };
     let zone = TimeZone::named(zone_name).map_err(invalid)?;
     let minute = wall_ms().cast_signed() / 60_000 * 60_000;

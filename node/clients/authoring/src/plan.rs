@@ -28,7 +28,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::preview::Factor;
 use cairn_types::text::sanitize;
-use maud::Markup;
+use maud::Html;
 use serde::ser::SerializeSeq as _;
 use serde::{Serialize, Serializer};
 
@@ -382,7 +382,7 @@ pub fn quick_compare<'a>(old: &'a Version, new: &'a Version) -> Result<Compariso
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn markup(old: &Version, new: &Version, rules: Option<&Path>) -> Result<Markup, Failure> {
+pub fn markup(old: &Version, new: &Version, rules: Option<&Path>) -> Result<Html, Failure> {
     let at_ms = instant(None)?;
     let compiled = compare(old, new, at_ms)?;
     Ok(in_words(&compiled, [old, new], rules, at_ms, |it| changes(it, "cairn plan --full")))
@@ -392,7 +392,7 @@ pub fn markup(old: &Version, new: &Version, rules: Option<&Path>) -> Result<Mark
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn whole_markup(old: &Version, new: &Version, for_more: &str) -> Result<Markup, Failure> {
+pub fn whole_markup(old: &Version, new: &Version, for_more: &str) -> Result<Html, Failure> {
     Ok(changes(&review(&compare(old, new, instant(None)?)?, [old, new]), for_more))
 }
 
@@ -400,7 +400,7 @@ pub fn whole_markup(old: &Version, new: &Version, for_more: &str) -> Result<Mark
 ///
 /// # Errors
 /// Exit code 1 if a version's image is invalid.
-pub fn quick_markup(old: &Version, new: &Version, for_more: &str) -> Result<Markup, Failure> {
+pub fn quick_markup(old: &Version, new: &Version, for_more: &str) -> Result<Html, Failure> {
     Ok(changes(&review(&quick_compare(old, new)?, [old, new]), for_more))
 }
 

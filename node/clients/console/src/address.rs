@@ -48,7 +48,9 @@ pub fn pin_html(markup: &str, channel: &str) -> String {
         pinned.push_str(changed.as_deref().unwrap_or(tag));
         if element == "<form" && !tag.contains(" method=\"post\"") {
             // The fields of a GET form replace the query of its address.
-            pinned.push_str(&html! { input type="hidden" name="channel" value=(name); }.0);
+            pinned.push_str(
+                &html! { input type="hidden" name="channel" value=(name); }.into_string(),
+            );
         }
     }
     pinned
@@ -80,9 +82,10 @@ mod tests {
     #[test]
     fn text_stays_text() {
         let text = "<a href=\"/edit\"><form>";
-        let page = |url| html! { a title=(text) href=(url) { (text) } input value=(text); }.0;
+        let page =
+            |url| html! { a title=(text) href=(url) { (text) } input value=(text); }.into_string();
         assert_eq!(pin_html(&page("/?x=<&y"), "a"), page("/?x=<&y&channel=a"));
         let page = html! { form {} a href="/" {} };
-        assert!(!pin_html(&page.0, "\"><script>").contains("<script"));
+        assert!(!pin_html(&page.into_string(), "\"><script>").contains("<script"));
     }
 }

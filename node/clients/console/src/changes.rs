@@ -6,7 +6,7 @@ use cairn_ruleset::plan::{
     Action, Change, ContentChange, Decision, Detail, Excerpt, Extent, Kind, Witness,
 };
 use cairn_types::text::{plural, sanitize};
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::schedule::words;
 
@@ -20,7 +20,7 @@ const FOLDED_MAX: usize = 10_000;
 
 /// Renders each change with its old and new values. `for_more` is the command that shows everything.
 #[must_use]
-pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
+pub fn changes(review: &Review<'_>, for_more: &str) -> Html {
     let (fragments, rules): (Vec<_>, Vec<_>) =
         review.edited.iter().partition(|one| one.change.kind == Kind::Fragment);
     let (moved, rules): (Vec<_>, Vec<_>) = rules.into_iter().partition(|one| is_only_moved(one));
@@ -39,7 +39,7 @@ pub fn changes(review: &Review<'_>, for_more: &str) -> Markup {
         content(change, &excerpt, for_more)
     });
     let edited = |one: &Reviewed| rule_change(one, badge(one.change.action));
-    let list = |items: Vec<Markup>| {
+    let list = |items: Vec<Html>| {
         fold(
             &items,
             CHANGES_SHOWN,
@@ -73,12 +73,12 @@ fn is_only_moved(Reviewed { change, edits, .. }: &Reviewed) -> bool {
 }
 
 /// Shows the first items, and folds the others.
-fn fold<T>(items: &[T], shown: usize, render: impl Fn(&[T]) -> Markup) -> Markup {
+fn fold<T>(items: &[T], shown: usize, render: impl Fn(&[T]) -> Html) -> Html {
     let (first, rest) = items.split_at(shown.min(items.len()));
     folded([first, rest], render)
 }
 
-fn folded<T>([first, rest]: [&[T]; 2], render: impl Fn(&[T]) -> Markup) -> Markup {
+fn folded<T>([first, rest]: [&[T]; 2], render: impl Fn(&[T]) -> Html) -> Html {
     html! {
         @if !first.is_empty() { (render(first)) }
         @if !rest.is_empty() { details { summary { (rest.len()) " more" } (render(rest)) } }
@@ -86,7 +86,7 @@ fn folded<T>([first, rest]: [&[T]; 2], render: impl Fn(&[T]) -> Markup) -> Marku
 }
 
 /// Renders the amounts of a preview.
-pub(crate) fn amounts(all: &[Amount]) -> Markup {
+pub(crate) fn amounts(all: &[Amount]) -> Html {
     let all = Vec::from_iter(all.iter().map(Line::of_amount));
     html! { @if !all.is_empty() { ul class="changes" { li {
         p class="soft" { "Mean amounts, live and candidate:" }
@@ -97,7 +97,7 @@ pub(crate) fn amounts(all: &[Amount]) -> Markup {
 fn rule_change(
     Reviewed { change, edits, effects, values, amounts }: &Reviewed,
     badge: Badge,
-) -> Markup {
+) -> Html {
     let render = |all: &[Line]| lines(all, change.action);
     html! {
         li {
@@ -120,7 +120,7 @@ fn rule_change(
 }
 
 /// Renders an input on which the versions differ. It is shown at once only if the change has no other values.
-fn example(change: &Change, edits: &[Line], witness: &Witness) -> Markup {
+fn example(change: &Change, edits: &[Line], witness: &Witness) -> Html {
     let fields = witness.context.iter().map(|(name, value)| format!("{name} = {value}"));
     let what = fields.reduce(|all, next| format!("{all}, {next}")).map(|all| format!("with {all}"));
     let [old, new] = [&witness.old, &witness.new].map(|text| match (change.kind, text.as_str()) {
@@ -136,12 +136,12 @@ fn example(change: &Change, edits: &[Line], witness: &Witness) -> Markup {
     }
 }
 
-fn in_words(schedule: &Detail) -> Markup {
+fn in_words(schedule: &Detail) -> Html {
     let [old, new] = [&schedule.old, &schedule.new].map(|side| words(side.as_ref()?));
     html! { @if old != new { p { (detail(&Detail { what: "starts".to_owned(), old, new }, Action::Added)) } } }
 }
 
-fn content(change: ContentChange<'_>, excerpt: &Excerpt, for_more: &str) -> Markup {
+fn content(change: ContentChange<'_>, excerpt: &Excerpt, for_more: &str) -> Html {
     let Excerpt { details, lines: diff, omitted } = excerpt;
     let pre = |all: &[String]| html! { pre { @for line in all { (diff_line(line)) br; } } };
     let whole = change.whole_lines(diff[0].len() + diff[1].len());
@@ -171,7 +171,7 @@ fn badge(action: Action) -> Badge {
     }
 }
 
-fn head((class, verb): Badge, kind: &str, name: &str) -> Markup {
+fn head((class, verb): Badge, kind: &str, name: &str) -> Html {
     html! {
         p class="head" {
             strong { (sanitize(name)) } " " span class="soft" { (kind.replace('_', " ")) } " " span class=(class) { (verb) }
@@ -180,7 +180,7 @@ fn head((class, verb): Badge, kind: &str, name: &str) -> Markup {
 }
 
 /// Shortens a long value, and folds the whole of it below.
-fn lines(all: &[Line], action: Action) -> Markup {
+fn lines(all: &[Line], action: Action) -> Html {
     html! { @for line in all {
         @let brief = Extent::Brief.detail(&line.detail);
         @if line.is_schedule { (in_words(&line.detail)) }
@@ -197,7 +197,7 @@ fn lines(all: &[Line], action: Action) -> Markup {
     } }
 }
 
-fn detail(detail: &Detail, action: Action) -> Markup {
+fn detail(detail: &Detail, action: Action) -> Html {
     let has_values = detail.old.is_some() || detail.new.is_some();
     let separator = match (&detail.old, &detail.new, action) {
         (None, _, Action::Changed) => " added: ",
@@ -214,11 +214,11 @@ fn detail(detail: &Detail, action: Action) -> Markup {
     }
 }
 
-fn diff_line(line: &str) -> Markup {
+fn diff_line(line: &str) -> Html {
     // A finished page has its control characters escaped, so tabs and line breaks must be markup.
     let text = html! {
         @for (at, part) in line.split('\t').enumerate() {
-            @if at > 0 { (PreEscaped("&#9;")) }
+            @if at > 0 { (Html::from_already_escaped_const("&#9;")) }
             (sanitize(part))
         }
     };
@@ -231,6 +231,6 @@ fn diff_line(line: &str) -> Markup {
     }
 }
 
-fn breaks(breaks: &[String]) -> Markup {
+fn breaks(breaks: &[String]) -> Html {
     html! { @for message in breaks { p { strong { "breaking: " } (sanitize(message)) } } }
 }

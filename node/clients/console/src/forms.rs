@@ -7,7 +7,7 @@ use cairn_types::failure::Failure;
 use cairn_types::kills::KILL_PREFIX;
 use cairn_types::signers::Authorship;
 use cairn_types::versions::Version;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::actions::Action;
 use crate::arguments::{BAKE, Fields, STEPS, form_args, shell_command};
@@ -37,9 +37,9 @@ pub struct Form<'a> {
     /// The target version's publisher and revision.
     pub authorship: Option<Authorship>,
     /// The diff against the live version.
-    pub changes: Option<Markup>,
+    pub changes: Option<Html>,
     /// The target version's effect on recent game inputs.
-    pub preview: Option<Markup>,
+    pub preview: Option<Html>,
     /// The error of the previous submission.
     pub error: Option<Failure>,
 }
@@ -50,17 +50,17 @@ pub fn return_url(channel: &str, action: Action) -> String {
 }
 
 /// Renders the Cancel link. It has the initial focus, so one key press leaves a form opened by accident.
-fn cancel(view: &View, action: Action) -> Markup {
+fn cancel(view: &View, action: Action) -> Html {
     html! { p { a class="back" id="cancel" autofocus href=(return_url(&view.channel, action)) { "Cancel" } } }
 }
 
-fn alert(failure: &Failure) -> Markup {
+fn alert(failure: &Failure) -> Html {
     html! { li class="act" { (failure.message) @if let Some(hint) = &failure.hint { br; (sentence(hint)) } } }
 }
 
 /// Renders the error for a stale or duplicate submission. The page has no form, because a second key press
 /// would submit it unread.
-pub fn outdated(channel: &str, failure: &Failure) -> Markup {
+pub fn outdated(channel: &str, failure: &Failure) -> Html {
     html! {
         h1 { (channel) ": This form is out of date" }
         div id="deeds" role="alert" { ul { (alert(failure)) } }
@@ -149,7 +149,7 @@ impl Form<'_> {
         }
     }
 
-    pub fn markup(&self) -> Markup {
+    pub fn markup(&self) -> Html {
         let (title, description) = self.title();
         let query = format!("/do/{}?channel={}", self.action.slug(), escape(&self.view.channel));
         html! {
@@ -187,7 +187,7 @@ impl Form<'_> {
         }
     }
 
-    fn action_fields(&self) -> Markup {
+    fn action_fields(&self) -> Html {
         let hidden =
             |name: &str| html! { input type="hidden" name=(name) value=(self.field(name)); };
         match self.action {
@@ -216,7 +216,7 @@ impl Form<'_> {
         }
     }
 
-    fn release(&self) -> Markup {
+    fn release(&self) -> Html {
         let field_or = |name: &str, fallback: &'static str| match self.field(name) {
             "" => fallback.to_owned(),
             text => text.to_owned(),
@@ -287,7 +287,7 @@ impl Form<'_> {
 }
 
 /// Renders the version picker, newest first.
-pub fn versions(view: &View, versions: &[Version], quarantined: &[Quarantined]) -> Markup {
+pub fn versions(view: &View, versions: &[Version], quarantined: &[Quarantined]) -> Html {
     let quarantine = |version: &Version| {
         quarantined.iter().find(|quarantine| quarantine.digest == version.digest)
     };

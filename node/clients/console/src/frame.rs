@@ -1,7 +1,7 @@
 //! The navigation and the channel bar that every page has. Pure.
 
 use cairn_client::escape;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// A page's address and channel, and the console's available sections.
 #[derive(Clone, Copy, Debug, Default)]
@@ -61,7 +61,7 @@ impl Frame<'_> {
 
     /// `status` is shown at the end of the channel bar.
     #[must_use]
-    pub fn markup(&self, status: &Markup) -> Markup {
+    pub fn markup(&self, status: &Html) -> Html {
         let links = |links: &[(&str, &str)]| {
             html! { @for (path, name) in links {
                 a href=(format!("{}{path}?channel={}", self.base, escape(self.channel)))

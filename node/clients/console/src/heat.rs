@@ -1,6 +1,6 @@
 //! The propagation heat map of the newest generation: node counts by zone and arrival time.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::view::{Arrivals, BUCKETS_MS, Propagation, Zone, grouped};
 
@@ -9,7 +9,7 @@ const SHADES: usize = 3;
 
 /// Renders one histogram row per zone, and a total row. Returns empty markup if all nodes fall into one
 /// bucket, because the summary sentence covers that case.
-pub(super) fn heat_map(propagation: &Propagation, zones: &[Zone]) -> Markup {
+pub(super) fn heat_map(propagation: &Propagation, zones: &[Zone]) -> Html {
     let all: Arrivals =
         std::array::from_fn(|at| propagation.arrivals.values().map(|row| row[at]).sum());
     if all.iter().filter(|count| **count > 0).count() < 2 {
@@ -33,7 +33,7 @@ pub(super) fn heat_map(propagation: &Propagation, zones: &[Zone]) -> Markup {
     }
 }
 
-fn row(name: &str, arrivals: &Arrivals) -> Markup {
+fn row(name: &str, arrivals: &Arrivals) -> Html {
     let nodes: usize = arrivals.iter().sum();
     html! {
         tr {

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use cairn_types::kills::KILL_PREFIX;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::listing::{Row, listing};
 use crate::view::View;
 
 /// Renders only `chosen` if the channel has that name, and otherwise every name that matches `query`.
-pub(crate) fn picker(view: &View, chosen: &str, query: &str) -> Markup {
-    let row = |kind, file, name: &str, label: Markup| Row {
+pub(crate) fn picker(view: &View, chosen: &str, query: &str) -> Html {
+    let row = |kind, file, name: &str, label: Html| Row {
         kind,
         file,
         text: name.to_owned(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// With more rows than this, files start collapsed.
 const OPEN_ROWS_MAX: usize = 30;
@@ -21,11 +21,11 @@ pub(crate) struct Row<'a> {
     pub(crate) text: String,
     /// Whether it comes first in its kind, or else its file starts expanded in a long list too.
     pub(crate) is_notable: bool,
-    pub(crate) markup: Markup,
+    pub(crate) markup: Html,
 }
 
 /// Renders a form that repeats the page's request with `q`, and these other fields.
-pub(crate) fn search(label: &str, query: &str, fields: &[(&str, &str)], has_focus: bool) -> Markup {
+pub(crate) fn search(label: &str, query: &str, fields: &[(&str, &str)], has_focus: bool) -> Html {
     html! { form class="search" role="search" method="get" {
         @for (name, value) in fields { input type="hidden" name=(name) value=(value); }
         input id="filter" name="q" type="search" value=(query) placeholder=(label) aria-label=(label)
@@ -35,7 +35,7 @@ pub(crate) fn search(label: &str, query: &str, fields: &[(&str, &str)], has_focu
 }
 
 /// Renders the rows that match `query`. Those of one kind must be adjacent.
-pub(crate) fn listing(mut rows: Vec<Row<'_>>, query: &str) -> Markup {
+pub(crate) fn listing(mut rows: Vec<Row<'_>>, query: &str) -> Html {
     let words: Vec<String> = query.split_whitespace().map(str::to_lowercase).collect();
     rows.retain(|row| {
         let text = format!("{} {}", row.file, row.text).to_lowercase();

@@ -4,7 +4,7 @@ use cairn_client::escape;
 use cairn_types::kills::KILL_PREFIX;
 use cairn_types::requests::{RequestStats, ServiceStats};
 use cairn_types::text::sanitize;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::actions::{Action, buttons};
 use crate::frame;
@@ -85,7 +85,9 @@ pub fn page(view: &View, ctx: &PageContext) -> String {
     let sections = sections(view, ctx);
     let select = |ids: &[&str]| {
         let selected = sections.iter().filter(|(id, _)| ids.contains(id));
-        PreEscaped(selected.map(|(_, section)| section.as_str()).collect::<String>())
+        Html::from_already_escaped(
+            selected.map(|(_, section)| section.as_str()).collect::<String>(),
+        )
     };
     let frame = frame::Frame {
         base,
@@ -113,18 +115,18 @@ pub fn page(view: &View, ctx: &PageContext) -> String {
             }
         }
     };
-    text(&page)
+    text(page)
 }
 
 /// Serializes markup with control characters escaped. Only user input can contain them.
-fn text(markup: &Markup) -> String {
-    sanitize(&markup.0).into_owned()
+fn text(markup: Html) -> String {
+    sanitize(&markup.into_string()).into_owned()
 }
 
 /// Renders a secondary page, such as a form or an error. For `refresh`, see `head`.
 #[must_use]
-pub fn subpage(title: &str, base: &str, refresh: bool, body: &Markup) -> String {
-    text(&html! {
+pub fn subpage(title: &str, base: &str, refresh: bool, body: &Html) -> String {
+    text(html! {
         (DOCTYPE)
         html lang="en" {
             (head(title, base, refresh))
@@ -140,11 +142,11 @@ pub fn subpage(title: &str, base: &str, refresh: bool, body: &Markup) -> String 
 /// Fills the empty header of a [`subpage`]. Users' text cannot contain it, because `maud` escapes that.
 #[must_use]
 pub fn with_frame(page: &str, frame: &frame::Frame<'_>) -> String {
-    page.replacen("<header></header>", &text(&html! { header { (frame.markup(&html! {})) } }), 1)
+    page.replacen("<header></header>", &text(html! { header { (frame.markup(&html! {})) } }), 1)
 }
 
 /// Renders `<head>`. With `refresh`, browsers without JavaScript reload the page every few seconds.
-fn head(title: &str, base: &str, refresh: bool) -> Markup {
+fn head(title: &str, base: &str, refresh: bool) -> Html {
     html! {
         head {
             meta charset="utf-8";
@@ -184,11 +186,11 @@ pub fn sections(view: &View, ctx: &PageContext) -> Vec<(&'static str, String)> {
         ("news", activity(view)),
     ];
     // An empty section leaves a hidden placeholder for later updates.
-    let or_placeholder = |id: &str, section: Markup| match section.0.is_empty() {
-        true => html! { section id=(id) hidden {} },
+    let or_placeholder = |id: &str, section: String| match section.is_empty() {
+        true => text(html! { section id=(id) hidden {} }),
         false => section,
     };
-    all.into_iter().map(|(id, section)| (id, text(&or_placeholder(id, section)))).collect()
+    all.into_iter().map(|(id, section)| (id, or_placeholder(id, text(section)))).collect()
 }
 
 fn health_class(health: Health) -> &'static str {
@@ -200,7 +202,7 @@ fn health_class(health: Health) -> &'static str {
     }
 }
 
-fn headline(view: &View, outage: Option<&Outage>) -> Markup {
+fn headline(view: &View, outage: Option<&Outage>) -> Html {
     let headline = &view.headline;
     let (health, sign) = match outage {
         Some(_) => ("lost", "?"),
@@ -227,7 +229,7 @@ fn form_url(ctx: &PageContext, view: &View, action: Action) -> String {
     format!("{}/do/{}?channel={}", ctx.base, action.slug(), escape(&view.channel))
 }
 
-fn action_bar(view: &View, ctx: &PageContext) -> Markup {
+fn action_bar(view: &View, ctx: &PageContext) -> Html {
     let Some(controls) = &ctx.controls else {
         return html! {
             section id="acts" {
@@ -264,7 +266,7 @@ fn action_bar(view: &View, ctx: &PageContext) -> Markup {
     }
 }
 
-fn submissions(view: &View, ctx: &PageContext) -> Markup {
+fn submissions(view: &View, ctx: &PageContext) -> Html {
     let is_here = |one: &&Submission| {
         one.command.rsplit_once(" --channel=").is_none_or(|(_, channel)| channel == view.channel)
     };
@@ -294,7 +296,7 @@ fn submissions(view: &View, ctx: &PageContext) -> Markup {
     }
 }
 
-fn problems(view: &View) -> Markup {
+fn problems(view: &View) -> Html {
     if view.problems.is_empty() && view.warnings.is_empty() {
         return html! {};
     }
@@ -308,7 +310,7 @@ fn problems(view: &View) -> Markup {
     }
 }
 
-fn problem_item(problem: &Problem, now_ms: u64) -> Markup {
+fn problem_item(problem: &Problem, now_ms: u64) -> Html {
     html! {
         article {
             h3 { (problem.summary) }
@@ -330,7 +332,7 @@ fn problem_item(problem: &Problem, now_ms: u64) -> Markup {
 }
 
 /// Shows each program's requests. A column for each side keeps the table narrow enough for a phone.
-fn services(all: &[ServiceStats]) -> Markup {
+fn services(all: &[ServiceStats]) -> Html {
     html! {
         @for service in all {
             table class="service" {
@@ -346,7 +348,7 @@ fn services(all: &[ServiceStats]) -> Markup {
     }
 }
 
-fn release(release: Option<&Release>) -> Markup {
+fn release(release: Option<&Release>) -> Html {
     let Some(release) = release else { return html! {} };
     html! {
         section id="release" {
@@ -388,7 +390,7 @@ fn colour(index: usize) -> String {
     format!("v{}", index.min(COLOURS))
 }
 
-fn fleet(fleet: &Fleet, propagation: Option<&Propagation>) -> Markup {
+fn fleet(fleet: &Fleet, propagation: Option<&Propagation>) -> Html {
     html! {
         section id="fleet" {
             h2 { "Fleet" }
@@ -408,7 +410,7 @@ fn fleet(fleet: &Fleet, propagation: Option<&Propagation>) -> Markup {
     }
 }
 
-fn zone_item(zone: &Zone, fleet: &Fleet) -> Markup {
+fn zone_item(zone: &Zone, fleet: &Fleet) -> Html {
     let mut parts: Vec<(String, f64)> = zone
         .serving
         .iter()
@@ -489,7 +491,7 @@ fn can_sign(ctx: &PageContext) -> bool {
     ctx.controls.as_ref().is_some_and(|controls| controls.key_error.is_none())
 }
 
-fn awaiting_approval(view: &View, ctx: &PageContext) -> Markup {
+fn awaiting_approval(view: &View, ctx: &PageContext) -> Html {
     let all = &view.awaiting_approval;
     html! { @if !all.is_empty() { section id="awaiting" {
         h2 { "Awaiting approval" }
@@ -506,7 +508,7 @@ fn awaiting_approval(view: &View, ctx: &PageContext) -> Markup {
     } } }
 }
 
-fn running_overrides(view: &View, ctx: &PageContext) -> Markup {
+fn running_overrides(view: &View, ctx: &PageContext) -> Html {
     html! { @if !view.overrides.is_empty() { section id="running" {
         h2 { "Running overrides" }
         @for one in &view.overrides { article {
@@ -520,7 +522,7 @@ fn running_overrides(view: &View, ctx: &PageContext) -> Markup {
     } } }
 }
 
-fn kill_switches(view: &View, ctx: &PageContext) -> Markup {
+fn kill_switches(view: &View, ctx: &PageContext) -> Html {
     html! {
         section id="off" {
             h2 { "Kill switches" }
@@ -551,7 +553,7 @@ fn kill_switches(view: &View, ctx: &PageContext) -> Markup {
     }
 }
 
-fn history(view: &View, ctx: &PageContext) -> Markup {
+fn history(view: &View, ctx: &PageContext) -> Html {
     let (shown, rest) = view.history.split_at(view.history.len().min(HISTORY_SHOWN));
     html! {
         section id="history" {
@@ -568,7 +570,7 @@ fn history(view: &View, ctx: &PageContext) -> Markup {
     }
 }
 
-fn change_item(change: &Change, view: &View, ctx: &PageContext) -> Markup {
+fn change_item(change: &Change, view: &View, ctx: &PageContext) -> Html {
     html! {
         li {
             p {
@@ -601,7 +603,7 @@ fn change_item(change: &Change, view: &View, ctx: &PageContext) -> Markup {
     }
 }
 
-fn activity(view: &View) -> Markup {
+fn activity(view: &View) -> Html {
     html! {
         section id="news" {
             h2 { "Activity" }
@@ -617,7 +619,7 @@ fn activity(view: &View) -> Markup {
     }
 }
 
-fn since(at: &Timestamp, now_ms: u64) -> Markup {
+fn since(at: &Timestamp, now_ms: u64) -> Html {
     html! { time datetime=(at.utc) title=(at.utc) { (ago(now_ms.saturating_sub(at.ms))) } }
 }
 

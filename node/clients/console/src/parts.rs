@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cairn_types::failure::Failure;
 use cairn_types::signers::Authorship;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 pub const STYLE: &str = include_str!("style.css");
 
@@ -16,13 +16,13 @@ pub const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self
 const FILE_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 
 /// Writes a self-contained HTML page to a file. Fails with exit code 2.
-pub fn write(path: &Path, title: &str, body: &Markup) -> Result<(), Failure> {
+pub fn write(path: &Path, title: &str, body: &Html) -> Result<(), Failure> {
     std::fs::write(path, file(title, body)).map_err(|error| {
         Failure::usage(format!("cannot write the page {}: {error}", path.display()))
     })
 }
 
-fn file(title: &str, body: &Markup) -> String {
+fn file(title: &str, body: &Html) -> String {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -31,7 +31,7 @@ fn file(title: &str, body: &Markup) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="Content-Security-Policy" content=(FILE_POLICY);
                 title { (title) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body { main class="sheet" { (body) } }
         }
@@ -41,7 +41,7 @@ fn file(title: &str, body: &Markup) -> String {
 
 /// Renders a stacked bar from `(CSS class, size)` pairs. The caller prints the numbers next to it.
 #[must_use]
-pub fn bar(parts: &[(String, f64)]) -> Markup {
+pub fn bar(parts: &[(String, f64)]) -> Html {
     let total: f64 = parts.iter().map(|(_, size)| size).sum();
     // A minimum width keeps small segments visible.
     let width = |size: f64| if size > 0.0 { (size / total * 1_000.0).max(8.0) } else { 0.0 };
@@ -59,7 +59,7 @@ pub fn bar(parts: &[(String, f64)]) -> Markup {
 }
 
 /// Renders the publisher and revision of a version.
-pub(crate) fn authorship(Authorship { publisher, revision }: &Authorship) -> Markup {
+pub(crate) fn authorship(Authorship { publisher, revision }: &Authorship) -> Html {
     html! {
         @if let Some(publisher) = publisher { "Published by " strong { (publisher.to_string()) } }
         @else { "Publisher unknown" }
@@ -70,7 +70,7 @@ pub(crate) fn authorship(Authorship { publisher, revision }: &Authorship) -> Mar
 }
 
 /// Renders the checkbox without which a form does not accept changes that undo earlier work.
-pub(crate) fn confirmation(value: &str) -> Markup {
+pub(crate) fn confirmation(value: &str) -> Html {
     html! { p {
         input type="checkbox" id="confirm" name="confirm" value=(value) required;
         label class="inline" for="confirm" { " I mean to undo the earlier changes that are listed above." }
@@ -79,7 +79,7 @@ pub(crate) fn confirmation(value: &str) -> Markup {
 
 /// Renders a message, with backtick spans as `<code>`.
 #[must_use]
-pub fn sentence(text: &str) -> Markup {
+pub fn sentence(text: &str) -> Html {
     html! {
         @for (index, part) in text.split('`').enumerate() {
             @if index % 2 == 1 { code { (part) } } @else { (part) }

@@ -3,7 +3,7 @@
 use cairn_client::escape;
 use cairn_control::command::pending::Unreleased;
 use cairn_types::channels::Channel;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::parts::authorship;
 use crate::view::ago;
@@ -15,9 +15,9 @@ const SHOWN_MAX: usize = 50;
 pub fn page(
     current: &Channel,
     versions: &[Unreleased],
-    reviews: &[(Markup, Markup)],
+    reviews: &[(Html, Html)],
     now_ms: u64,
-) -> Markup {
+) -> Html {
     let channel = escape(&current.channel);
     let live = current.version.as_deref().unwrap_or_default();
     html! {

@@ -1,7 +1,7 @@
 //! Draws a channel's timeline: one lane for each subject, on one time axis.
 
 use cairn_types::timeline::{Entry, Kind, REACH_MS, Timeline, time_text};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::parts::sentence;
 
@@ -14,7 +14,7 @@ const LANES_MAX: usize = 14;
 /// Number of past entries that are listed at once, and of scheduled ones.
 const LISTED: (usize, usize) = (8, 3);
 
-pub(crate) fn section(timeline: &Timeline) -> Markup {
+pub(crate) fn section(timeline: &Timeline) -> Html {
     // The page is sent again when it changes, which the clock alone should do only once a minute.
     let now_ms = timeline.now_ms.next_multiple_of(60_000);
     let (past, future) = timeline
@@ -77,7 +77,7 @@ fn lanes(timeline: &Timeline) -> Vec<(&str, Vec<&Entry>)> {
     lanes
 }
 
-fn mark(entry: &Entry, now_ms: u64) -> Markup {
+fn mark(entry: &Entry, now_ms: u64) -> Html {
     let x = |ms: u64| {
         (0.5 + (ms as f64 - now_ms as f64) / (2 * REACH_MS) as f64).clamp(0.0, 1.0) * WIDTH
     };
@@ -91,7 +91,7 @@ fn mark(entry: &Entry, now_ms: u64) -> Markup {
     }
 }
 
-fn folded(name: &str, entries: &[Entry]) -> Markup {
+fn folded(name: &str, entries: &[Entry]) -> Html {
     html! { @if !entries.is_empty() {
         details id=(name) {
             summary { (entries.len()) " " (name) }
@@ -100,7 +100,7 @@ fn folded(name: &str, entries: &[Entry]) -> Markup {
     } }
 }
 
-fn item(entry: &Entry) -> Markup {
+fn item(entry: &Entry) -> Html {
     let time = time_text(entry.time_ms);
     let short = time.get(5..19).unwrap_or(&time).replace('T', " ");
     html! { li {

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use cairn_types::preview::{Preview, percent};
 use cairn_types::text::plural;
 use cairn_types::traffic::{Tally, Traffic, VersionTraffic, total};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::parts::sentence;
 use crate::view::{View, grouped};
@@ -29,7 +29,7 @@ impl Row {
 }
 
 /// Renders a table with two bars per row, largest difference first. All bars share one scale.
-fn plot(caption: &str, sides: [&str; 2], mut rows: Vec<Row>) -> Markup {
+fn plot(caption: &str, sides: [&str; 2], mut rows: Vec<Row>) -> Html {
     let difference = |row: &Row| (row.shares()[0] - row.shares()[1]).abs();
     rows.sort_by(|a, b| difference(b).total_cmp(&difference(a)));
     let more = rows.len().saturating_sub(ROWS_MAX);
@@ -76,7 +76,7 @@ fn count(tally: &Tally, name: &str) -> u64 {
 }
 
 /// Renders the game traffic section, which is empty until games report activity.
-pub(crate) fn section(view: &View) -> Markup {
+pub(crate) fn section(view: &View) -> Html {
     let Some(Traffic { versions, coverage, .. }) = &view.traffic else { return html! {} };
     let traffic_of = |name: &String| versions.iter().find(|one| one.version == *name);
     let is_idle = |one: &VersionTraffic| one.counts == Default::default();
@@ -107,7 +107,7 @@ pub(crate) fn section(view: &View) -> Markup {
     }
 }
 
-fn canary_plots(both: [&VersionTraffic; 2]) -> Markup {
+fn canary_plots(both: [&VersionTraffic; 2]) -> Html {
     let (counts, sides) = (both.map(|one| &one.counts), ["baseline", "canary"]);
     let attempts = |side: usize, name: &str| {
         count(&counts[side].evaluations, name).saturating_add(count(&counts[side].errors, name))
@@ -130,7 +130,7 @@ fn canary_plots(both: [&VersionTraffic; 2]) -> Markup {
 }
 
 /// Plots observed against declared odds for the busiest loot tables.
-fn odds_plots(live: &VersionTraffic) -> Markup {
+fn odds_plots(live: &VersionTraffic) -> Html {
     let tables = live.weights.iter().filter(|(_, weights)| weights.len() > 1).filter_map(
         |(table, weights)| {
             let mut drops = live.counts.drops.get(table)?.clone();
@@ -154,7 +154,7 @@ fn odds_plots(live: &VersionTraffic) -> Markup {
 
 /// Renders a preview result for the rollout form.
 #[must_use]
-pub fn preview(preview: &Preview) -> Markup {
+pub fn preview(preview: &Preview) -> Html {
     let totals = &preview.totals;
     let shifts = totals.shifts().into_iter().map(|shift| Row {
         name: format!(
@@ -214,16 +214,16 @@ mod tests {
         let cells = |a: &str, b: &str| {
             format!(r#"<td class="number">{a} %</td><td class="number">{b} %</td>"#)
         };
-        let page = section(&view).0;
+        let page = section(&view).into_string();
         assert!(page.contains(&cells("25.0", "95.0")) && !page.contains("canary"), "{page}");
         assert!(page.contains("&lt;crown&gt;") && !page.contains("<crown>"));
         view.release = Some(Release { from: "1".to_owned(), ..Release::default() });
-        let page = section(&view).0;
+        let page = section(&view).into_string();
         assert!(
             page.contains(&cells("2.0", "95.0")) && page.contains(&cells("0", "20.0")),
             "{page}"
         );
         view.traffic = Some(Traffic::default());
-        assert_eq!(section(&view).0, "");
+        assert_eq!(section(&view).into_string(), "");
     }
 }

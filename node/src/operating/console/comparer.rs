@@ -10,7 +10,7 @@ use cairn_client::compare::SMALL_ENVELOPE_BYTES;
 use cairn_client::{Client, escape};
 use cairn_types::channels::History;
 use cairn_types::failure::Failure;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::time::{Instant, timeout_at};
 
 use super::super::history;
@@ -59,7 +59,7 @@ impl Comparer {
         channel: &str,
         [old, new]: [&str; 2],
         limits: Limits,
-    ) -> Markup {
+    ) -> Html {
         let start = Instant::now();
         let compare = async |pair: &Pair, markup: fn(&Version, &Version, &str) -> _| {
             let for_more = plan::history_command(channel, [old, new]);

@@ -33,7 +33,7 @@ use cairn_ruleset::plan::settings::Difference;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::query::{Path, Query};
-use maud::{Markup, html};
+use maud::html;
 use tokio::sync::Mutex;
 
 use super::git::Repository;
@@ -64,7 +64,7 @@ struct Editor {
     /// The last draft whose tests passed.
     passed: Option<Digest>,
     /// The outcome of the last save or discard.
-    saved: Markup,
+    saved: maud::Html,
     saves: Saves,
     /// The timers and overrides that cancelling events has removed since the last version was published.
     cancelled: Vec<Difference>,

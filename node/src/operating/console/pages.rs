@@ -31,7 +31,7 @@ use cairn_types::query::{Path, Query};
 use cairn_types::signers::Authorship;
 use cairn_types::versions::Versions;
 use futures::future::OptionFuture;
-use maud::{Markup, html};
+use maud::html;
 use serde::Deserialize;
 
 use super::super::summary::REVERTS_TIMEOUT;
@@ -308,7 +308,12 @@ impl Console {
     }
 
     /// Renders the changes for each group of hosts that does not have `new`, if there is one.
-    async fn render_served(&self, current: &Channel, new: &str, limits: Limits) -> Option<Markup> {
+    async fn render_served(
+        &self,
+        current: &Channel,
+        new: &str,
+        limits: Limits,
+    ) -> Option<maud::Html> {
         let mut all = served::versions(current);
         all.retain(|one| one.version.version != new);
         let changes: Vec<_> = all
@@ -324,7 +329,7 @@ impl Console {
     }
 
     /// Renders a version's decisions on recent game inputs, or the error.
-    async fn render_preview(&self, current: &Channel, target: &str, amounts: bool) -> Markup {
+    async fn render_preview(&self, current: &Channel, target: &str, amounts: bool) -> maud::Html {
         let preview = async {
             let version = channel::find_version(&self.client, current, target).await?;
             if version.envelope_bytes > PREVIEW.envelope_bytes_max {

@@ -27,7 +27,7 @@ pub(super) struct Chosen(pub(super) Option<String>);
 
 /// A response extension with a line for the top of an editing page.
 #[derive(Clone)]
-pub(super) struct Banner(pub(super) maud::Markup);
+pub(super) struct Banner(pub(super) maud::Html);
 
 /// Returns the channel that an address names.
 pub(super) fn requested(uri: &Uri) -> Option<String> {
@@ -48,7 +48,7 @@ pub(super) async fn layer(
     let is_page = is_html && head.status.is_success();
     if let Some(Banner(banner)) = head.extensions.remove().filter(|_| is_html) {
         let page = to_bytes(body, usize::MAX).await.unwrap_or_default();
-        body = with_banner(&String::from_utf8_lossy(&page), &banner).into();
+        body = with_banner(&String::from_utf8_lossy(&page), banner).into();
         head.headers.remove(CONTENT_LENGTH);
     }
     let channel = match head.extensions.remove() {

@@ -7,7 +7,7 @@ use cairn_console::parts;
 use cairn_ruleset::calendar::{Overview, TimeZone, Window};
 use cairn_ruleset::value::duration_text;
 use cairn_types::text::plural;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Failure;
 
@@ -33,7 +33,7 @@ pub(super) fn markup(
     (zone_name, zone): (&str, TimeZone),
     (from_ms, to_ms): (i64, i64),
     Overview { calendar, bands, .. }: &Overview,
-) -> Markup {
+) -> Html {
     let mut timers: BTreeMap<&str, Vec<&Window>> = BTreeMap::new();
     for window in &calendar.windows {
         timers.entry(&window.timer).or_default().push(window);
@@ -114,12 +114,12 @@ pub(super) fn markup(
     }
 }
 
-fn more(count: usize) -> Markup {
+fn more(count: usize) -> Html {
     html! { @if count > LISTED_MAX { li { "and " (count - LISTED_MAX) " more" } } }
 }
 
 /// Renders a timer's active windows over the period.
-fn timeline(windows: &[&Window], is_band: bool, from_ms: i64, to_ms: i64) -> Markup {
+fn timeline(windows: &[&Window], is_band: bool, from_ms: i64, to_ms: i64) -> Html {
     let period_ms = (to_ms - from_ms).max(1) as f64;
     let at = |ms: i64| (ms.clamp(from_ms, to_ms) - from_ms) as f64 / period_ms * WIDTH;
     html! {

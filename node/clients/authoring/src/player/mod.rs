@@ -13,7 +13,7 @@ use cairn_sdk::Kills;
 use cairn_types::failure::Failure;
 use cairn_types::kills::KillStatus;
 use cairn_types::text::plural;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use self::verdicts::{Reason, State, Verdict, Verdicts};
 use crate::eval::{Traced, join_names};
@@ -34,7 +34,7 @@ pub fn markup(
     traced: &Traced,
     kills: &BTreeMap<String, KillStatus>,
     request: &EvalRequest,
-) -> Result<Markup, Failure> {
+) -> Result<Html, Failure> {
     let Version { contents, digest, .. } = &traced.version;
     // Machine code takes longer to compile than one evaluation takes to interpret.
     let live = Live::interpreted(contents.image.clone(), &contents.version, *digest);
@@ -101,7 +101,7 @@ fn drops<'a>(outcomes: impl IntoIterator<Item = &'a Outcome<'a>>) -> Vec<String>
     totals.into_iter().map(|(item, count)| format!("{item} ×{count}")).collect()
 }
 
-fn result(verdict: &Verdict<'_>, kill: Option<&KillStatus>) -> Markup {
+fn result(verdict: &Verdict<'_>, kill: Option<&KillStatus>) -> Html {
     html! {
         @match verdict.state {
             State::Fires => span class="badge well" { "fires" }
@@ -118,7 +118,7 @@ fn result(verdict: &Verdict<'_>, kill: Option<&KillStatus>) -> Markup {
     }
 }
 
-fn list(reasons: &[Reason]) -> Markup {
+fn list(reasons: &[Reason]) -> Html {
     html! { ul class="reasons" {
         @for one in reasons.iter().take(REASONS_MAX) {
             li { (sentence(&one.text)) " " span class="soft" { "(" (one.location) ")" } }
@@ -128,7 +128,7 @@ fn list(reasons: &[Reason]) -> Markup {
 }
 
 /// Renders each entry's chance per roll, and why the others cannot drop.
-fn chances(tables: &[TableDef], live: &Live, verdicts: &Verdicts<'_>, table: u16) -> Markup {
+fn chances(tables: &[TableDef], live: &Live, verdicts: &Verdicts<'_>, table: u16) -> Html {
     let masks = verdicts.eligible.iter().map(|one| one.mask).collect();
     let plan = Plan { table, hash: 0, runs: 1, rolls_per_player: 1, seed: 0, masks };
     let rows = plan.rows(live.image()).unwrap_or_default();

@@ -5,7 +5,7 @@ use std::path::Path;
 use cairn_console::parts::{self, bar, sentence};
 use cairn_console::view::grouped;
 use cairn_ruleset::sim::plot::percent;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Declared, EntryStats, Failure, Report, Terms, Version, exclusion_notes};
 use crate::export::odds::page::{pities, provenance};
@@ -19,7 +19,7 @@ pub(super) fn write(
     report: &Report,
     version: &Version,
     (base, terms): (Option<&[Declared]>, &Terms<'_>),
-    compared: Option<&Result<Markup, String>>,
+    compared: Option<&Result<Html, String>>,
 ) -> Result<(), Failure> {
     let title = format!("Odds of {}", report.table);
     let outside = report.entries.iter().filter(|line| line.inside == Some(false)).count();
@@ -75,7 +75,7 @@ pub(super) fn write(
     parts::write(path, &title, &body)
 }
 
-fn entry(line: &EntryStats, base: Option<f64>, has_pity: bool, rolls: u32) -> Markup {
+fn entry(line: &EntryStats, base: Option<f64>, has_pity: bool, rolls: u32) -> Html {
     let chance = |share: Option<f64>| share.map_or_else(|| "not computed".to_owned(), percent);
     let wait = |length: u32| {
         if length >= rolls { format!("{length} or more") } else { length.to_string() }

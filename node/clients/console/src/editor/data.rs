@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use cairn_client::escape;
 use cairn_ruleset::content::{Cell, Content, Row, Table};
 use cairn_types::failure::Failure;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::accents::fold;
 use super::form::Rules;
@@ -39,7 +39,7 @@ impl Request<'_> {
     }
 
     /// Renders the link between the live version and the saved rules.
-    pub fn other(self) -> Markup {
+    pub fn other(self) -> Html {
         let (rules, text) = match self.rules {
             "saved" => ("", "Show the live version"),
             _ => ("saved", "Show the saved rules"),
@@ -56,7 +56,7 @@ pub fn browse(
     content: Content<'_>,
     rules: &Rules<'_>,
     request: Request<'_>,
-) -> Result<Markup, Failure> {
+) -> Result<Html, Failure> {
     let source = |name: &str| rules.find("data_table", name).map(|block| block.text("from"));
     if !request.table.is_empty() {
         let table = content.table(request.table).ok_or_else(|| {
@@ -109,7 +109,7 @@ fn matches<'a>(table: Table<'a>, query: &str) -> Vec<Row<'a>> {
     exact.into_iter().chain(others).collect()
 }
 
-fn rows(table: Table<'_>, request: Request<'_>) -> Markup {
+fn rows(table: Table<'_>, request: Request<'_>) -> Html {
     let (found, total) = (matches(table, request.query), table.rows().len());
     let last = found.len().div_ceil(PAGE_ROWS).max(1);
     let page = request.page.parse().unwrap_or(1).clamp(1, last);

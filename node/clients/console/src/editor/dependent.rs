@@ -1,6 +1,6 @@
 //! The overrides that depend on a timer or an experiment, in any file.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::form::{Block, Rules};
 use super::pages::link;
@@ -70,7 +70,7 @@ impl<'a> Dependent<'a> {
     }
 
     /// Renders the parameter, the value and the other conditions.
-    pub(super) fn markup(&self) -> Markup {
+    pub(super) fn markup(&self) -> Html {
         html! {
             (link(self.param)) " = " strong { (self.block.text("value").replace('\r', "")) }
             @for name in self.conditions() { ", " span class="soft" { (name) } " " (self.block.text(name)) }

@@ -4,7 +4,7 @@ use cairn_client::escape;
 use cairn_ruleset::lang::raw;
 use cairn_ruleset::targeting::WEIGHT_MAX;
 use cairn_types::failure::Failure;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::form::{Block, Form, Input, Rules, checked_name, field};
 use super::pages::{self, Filled, link, summary};
@@ -63,7 +63,7 @@ fn arm_inputs<'a>(form: &'a Form<'_>) -> impl Iterator<Item = (usize, &'a [Input
 }
 
 /// Renders the inputs. At first they propose a control arm with the parameter's default.
-pub(super) fn fields(form: &Form<'_>, filled: Filled<'_>) -> Markup {
+pub(super) fn fields(form: &Form<'_>, filled: Filled<'_>) -> Html {
     let mut typed = filled.typed.clone();
     let value = form.inputs.iter().find(|input| input.attribute == "value");
     let default = value.and_then(|input| input.kind.show(form.block.get("default")?));
@@ -142,7 +142,7 @@ pub(super) fn arm_names(experiment: Block<'_>) -> Vec<&str> {
 }
 
 /// Renders the arms of a saved experiment with their values.
-pub(super) fn arms(rules: &Rules<'_>, experiment: Block<'_>) -> Markup {
+pub(super) fn arms(rules: &Rules<'_>, experiment: Block<'_>) -> Html {
     let (overrides, object) =
         (rules.overrides_of(experiment), experiment.get("arms").unwrap_or(""));
     let weights = raw::literals(object);
@@ -169,7 +169,7 @@ pub(super) fn arms(rules: &Rules<'_>, experiment: Block<'_>) -> Markup {
 }
 
 /// Introduces the form.
-pub(super) fn introduction(param: Block<'_>) -> Markup {
+pub(super) fn introduction(param: Block<'_>) -> Html {
     html! {
         "Each arm gets its own value of " (link(param)) ", whose default is " strong { (summary(param).trim()) } ". "
         "The game reads the arm as the value's variant."

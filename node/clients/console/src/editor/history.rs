@@ -3,7 +3,7 @@
 use cairn_client::escape;
 use cairn_ruleset::plan::settings::{Difference, Setting};
 use cairn_types::channels::Step;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::form::Rules;
 use super::live::Context;
@@ -20,7 +20,7 @@ pub fn releases(generations: &[Step]) -> impl Iterator<Item = [&Step; 2]> {
 }
 
 /// Renders a link to the values of each release.
-pub fn list(generations: &[Step]) -> Markup {
+pub fn list(generations: &[Step]) -> Html {
     html! {
         h2 { "Releases" }
         @if releases(generations).next().is_none() { p { "No release has replaced another yet." } }
@@ -39,7 +39,7 @@ pub fn values(
     released: &[Difference],
     rules: &Rules<'_>,
     since: Option<&[Difference]>,
-) -> Markup {
+) -> Html {
     let (fragments, released): (Vec<_>, Vec<_>) =
         released.iter().partition(|one| one.key.kind == "rules");
     html! {
@@ -62,7 +62,7 @@ pub fn values(
     }
 }
 
-fn value(setting: Option<&Setting>) -> Markup {
+fn value(setting: Option<&Setting>) -> Html {
     let Some(setting) = setting else { return html! { span class="soft" { "absent" } } };
     if let Some(dates) = super::one_off(setting) {
         return html! { (dates) };
@@ -72,7 +72,7 @@ fn value(setting: Option<&Setting>) -> Markup {
 }
 
 /// Offers only the attributes that this release changed, so that later changes to others stay.
-fn restore(released: &Difference, rules: &Rules<'_>, since: &[Difference]) -> Markup {
+fn restore(released: &Difference, rules: &Rules<'_>, since: &[Difference]) -> Html {
     let key = &released.key;
     let changed = released.old.as_ref().zip(released.new.as_ref()).map(|(a, b)| a.differing(b));
     let is_changed = |name: &str| changed.as_ref().is_none_or(|names| names.contains(&name));

@@ -2,7 +2,7 @@
 
 use cairn_client::escape;
 use cairn_types::kills::{KILL_PREFIX, KillStatus};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::form::{Block, Rules};
 use super::live::Context;
@@ -60,7 +60,7 @@ pub fn index(rules: &Rules<'_>, context: &Context, query: &str) -> String {
     page_with("Edit rules", &actions, &body)
 }
 
-fn row(block: Block<'_>, context: &Context) -> Markup {
+fn row(block: Block<'_>, context: &Context) -> Html {
     let name = &block.raw.label;
     if block.raw.kind == "rule" {
         if let Some(kill) = context.killed.get(name) {
@@ -100,7 +100,7 @@ fn overrides_kill<'a>(block: Block<'_>, context: &'a Context) -> Option<&'a Kill
     context.killed.get(&name).filter(|_| block.raw.kind == "param")
 }
 
-fn killed(badge: &str, kill: &KillStatus) -> Markup {
+fn killed(badge: &str, kill: &KillStatus) -> Html {
     html! {
         span class="badge act" { (badge) }
         small {

@@ -4,7 +4,7 @@ use cairn_client::escape;
 use cairn_ruleset::schedule::zone_names;
 use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use super::experiment;
 use super::form::{Block, Form, Input, Part, entry_inputs};
@@ -17,29 +17,30 @@ use crate::schedule::words;
 use crate::view::grouped;
 
 /// Renders a whole page of the editor.
-pub fn page(title: &str, body: &Markup) -> String {
+pub fn page(title: &str, body: &Html) -> String {
     page_with(title, &html! {}, body)
 }
 
 /// Like [`page`], with buttons beside the title.
-pub(super) fn page_with(title: &str, actions: &Markup, body: &Markup) -> String {
+pub(super) fn page_with(title: &str, actions: &Html, body: &Html) -> String {
+    // `subpage` would display line breaks and tabs as escapes.
+    let body = body.clone().into_string().replace('\n', "&#10;").replace('\t', "&#9;");
     let body = html! {
         div class="title" { h1 { (title) } (actions) }
-        // `subpage` would display line breaks and tabs as escapes.
-        div class="editor" { (PreEscaped(body.0.replace('\n', "&#10;").replace('\t', "&#9;"))) }
+        div class="editor" { (Html::from_already_escaped(body)) }
         script src="/edit/editor.js" {}
     };
     subpage(&format!("{title} – Cairn"), "", false, &body)
 }
 
 /// Puts a line above a page's content. Users' text cannot contain the tag, because `maud` escapes that.
-pub fn with_banner(page: &str, banner: &Markup) -> String {
+pub fn with_banner(page: &str, banner: Html) -> String {
     const TITLE: &str = "<div class=\"title\">";
-    page.replacen(TITLE, &format!("{}{TITLE}", sanitize(&banner.0)), 1)
+    page.replacen(TITLE, &format!("{}{TITLE}", sanitize(&banner.into_string())), 1)
 }
 
 /// Renders a failure with its diagnostics or failed tests, and moves the focus to it.
-pub fn alert(headline: &str, failure: &Failure) -> Markup {
+pub fn alert(headline: &str, failure: &Failure) -> Html {
     html! {
         div class="notice act" role="alert" tabindex="-1" autofocus {
             p { strong { (headline) } " " (sentence(&failure.message)) }
@@ -49,7 +50,7 @@ pub fn alert(headline: &str, failure: &Failure) -> Markup {
     }
 }
 
-pub(super) fn link(block: Block<'_>) -> Markup {
+pub(super) fn link(block: Block<'_>) -> Html {
     html! {
         @if block.is_editable() { a href=(block.url()) { (block.raw.label) } } @else { (block.raw.label) " (imported)" }
     }
@@ -110,7 +111,7 @@ pub(super) fn summary(block: Block<'_>) -> String {
     }
 }
 
-pub(super) fn uncompared(context: &Context) -> Markup {
+pub(super) fn uncompared(context: &Context) -> Html {
     html! { @if let Some(error) = &context.error { p class="soft" { "Live values are not shown: " (sentence(error)) } } }
 }
 
@@ -121,7 +122,7 @@ pub(super) struct Filled<'a> {
     pub(super) notes: &'a [Note],
 }
 
-fn note(note: &Note) -> Markup {
+fn note(note: &Note) -> Html {
     html! { (note.text) @if let Some(url) = &note.url { " " a href=(url) { "Use the live value" } } }
 }
 
@@ -141,7 +142,7 @@ pub fn form_with(
     token: &str,
     typed: &Fields,
     error: Option<&Failure>,
-    effect: &Markup,
+    effect: &Html,
 ) -> String {
     let notes = context.notes(form, typed);
     let (filled, others) =
@@ -260,7 +261,7 @@ pub fn conflict(
     form(shown, token, &Fields::new(), Some(&error.hint("the form now shows the file's values")))
 }
 
-fn override_fields(form: &Form<'_>, filled: Filled<'_>) -> Markup {
+fn override_fields(form: &Form<'_>, filled: Filled<'_>) -> Html {
     let fields = |names: &[&str]| {
         html! {
             @for input in form.inputs.iter().filter(|input| names.contains(&input.name.as_str())) { (field(input, filled)) }
@@ -286,7 +287,7 @@ fn override_fields(form: &Form<'_>, filled: Filled<'_>) -> Markup {
 }
 
 /// Offers to put new overrides before those that the parameter has.
-fn precedence(form: &Form<'_>, filled: Filled<'_>) -> Markup {
+fn precedence(form: &Form<'_>, filled: Filled<'_>) -> Html {
     html! {
         @if !form.block.raw.blocks.is_empty() { p {
             input type="checkbox" id="first" name="first" value="yes" checked[filled.typed.contains_key("first")];
@@ -295,7 +296,7 @@ fn precedence(form: &Form<'_>, filled: Filled<'_>) -> Markup {
     }
 }
 
-fn overrides(form: &Form<'_>) -> Markup {
+fn overrides(form: &Form<'_>) -> Html {
     let url = form.block.url();
     html! {
         h2 { "Overrides" }
@@ -326,7 +327,7 @@ fn overrides(form: &Form<'_>) -> Markup {
     }
 }
 
-fn event_overrides(form: &Form<'_>, is_active: bool) -> Markup {
+fn event_overrides(form: &Form<'_>, is_active: bool) -> Html {
     let overrides = form.rules.overrides_of(form.block);
     html! {
         @if !overrides.is_empty() {
@@ -339,7 +340,7 @@ fn event_overrides(form: &Form<'_>, is_active: bool) -> Markup {
 }
 
 /// The script fills in the odds.
-fn weights(form: &Form<'_>, filled: Filled<'_>) -> Markup {
+fn weights(form: &Form<'_>, filled: Filled<'_>) -> Html {
     html! {
         table class="weights" {
             thead { tr { th { "Entry" } th { "Weight" } th class="number" { "Saved odds" } th class="number" { "New odds" } td {} th { "Remove" } } }
@@ -372,11 +373,11 @@ fn weights(form: &Form<'_>, filled: Filled<'_>) -> Markup {
     }
 }
 
-fn zones() -> Markup {
+fn zones() -> Html {
     html! { datalist id="zones" { @for zone in zone_names() { option value=(zone) {} } } }
 }
 
-fn time_zone(filled: Filled<'_>) -> Markup {
+fn time_zone(filled: Filled<'_>) -> Html {
     let help = "For times that do not end in Z or an offset.";
     html! {
         (field(&Input::new(None, "time_zone", "Time zone", Kind::Word, help), filled))
@@ -384,7 +385,7 @@ fn time_zone(filled: Filled<'_>) -> Markup {
     }
 }
 
-pub(super) fn field(input: &Input<'_>, filled: Filled<'_>) -> Markup {
+pub(super) fn field(input: &Input<'_>, filled: Filled<'_>) -> Html {
     html! {
         p {
             label for=(input.name) { (input.label) }
@@ -394,7 +395,7 @@ pub(super) fn field(input: &Input<'_>, filled: Filled<'_>) -> Markup {
     }
 }
 
-fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Markup {
+fn control(input: &Input<'_>, Filled { typed, notes }: Filled<'_>) -> Html {
     let (name, required) = (input.name.as_str(), !input.optional);
     let Some(current) = input.current() else {
         return html! { input id=(name) readonly value=[input.source()]; small { "Change this value in the file." } };
@@ -442,8 +443,8 @@ pub fn publish_form(
     version: &str,
     revision: &str,
     confirm: Option<&str>,
-    controls: Option<Markup>,
-) -> Markup {
+    controls: Option<Html>,
+) -> Html {
     html! {
         h2 { "Publish" }
         form class="card" method="post" autocomplete="off" {

@@ -6,7 +6,7 @@ use cairn_ruleset::lang::{Diagnostic, Severity, Source, raw};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::plural;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::dependent::Dependent;
 use super::experiment::arm_names;
@@ -176,7 +176,7 @@ impl Removal<'_> {
         page(&self.title(), &body)
     }
 
-    fn losses(&self) -> Markup {
+    fn losses(&self) -> Html {
         html! {
             p {
                 "This removes the event " strong { (self.block.raw.label) }
@@ -192,8 +192,8 @@ impl Removal<'_> {
         }
     }
 
-    fn choices(&self) -> Markup {
-        let choice = |arm: &str, label: Markup| {
+    fn choices(&self) -> Html {
+        let choice = |arm: &str, label: Html| {
             html! {
                 input type="radio" id=(format!("keep-{arm}")) name="keep" value=(arm) required;
                 label class="inline" for=(format!("keep-{arm}")) { " " (label) }

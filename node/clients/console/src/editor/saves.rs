@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_ruleset::lang::Source;
 use cairn_types::text::plural;
-use maud::{Markup, html};
+use maud::{Html, html};
 use similar::{ChangeTag, TextDiff};
 
 use super::pages::page;
@@ -124,7 +124,7 @@ impl Saves {
         &self,
         sources: &[Source],
         token: &str,
-        outcome: &Markup,
+        outcome: &Html,
         is_watched: bool,
     ) -> String {
         let next = self.next(sources).map(|save| save.number);
@@ -158,7 +158,7 @@ impl Saves {
 }
 
 /// Renders the lines that discarding a save changes.
-fn losses(save: &Save) -> Markup {
+fn losses(save: &Save) -> Html {
     html! { @for file in &save.files {
         @let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(&file.new, &file.old);
         small { (file.name) }

@@ -8,7 +8,7 @@ use cairn_ruleset::value::{self, Value, duration_text};
 use cairn_types::evaluate::PityMap;
 use cairn_types::failure::Failure;
 use cairn_types::{bits, suggest};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::value::instant_ms;
 use crate::arguments::Fields;
@@ -146,7 +146,7 @@ impl<'a> Form<'a> {
     }
 
     /// Renders the choice of a trigger, and the inputs of the chosen one.
-    pub fn markup(&self) -> Markup {
+    pub fn markup(&self) -> Html {
         let schema = &self.contents.schema;
         let has_counts =
             schema.counters.iter().any(|def| !self.typed(&counter_name(def)).is_empty());
@@ -182,7 +182,7 @@ impl<'a> Form<'a> {
         } }
     }
 
-    fn field(&self, def: &FieldDef) -> Markup {
+    fn field(&self, def: &FieldDef) -> Html {
         let (name, text, slot) = (field_name(def), self.text(def), def.slot);
         // The page has inputs of its own with these names.
         let label = if ["zone", "shard", "player", "time"].contains(&def.name.as_str()) {
@@ -203,7 +203,7 @@ impl<'a> Form<'a> {
         } }
     }
 
-    fn counter(&self, def: &CounterDef) -> Markup {
+    fn counter(&self, def: &CounterDef) -> Html {
         let (name, triggers) = (counter_name(def), &self.contents.schema.triggers);
         let counted = triggers.get(usize::from(def.trigger)).map_or("?", |def| &def.name);
         let window = duration_text(i64::try_from(def.window_ms).unwrap_or(i64::MAX));
@@ -220,7 +220,7 @@ fn counter_name(def: &CounterDef) -> String {
     format!("rate.{}", def.name)
 }
 
-fn input(name: &str, label: &str, text: &str, help: &str, picker: Option<&str>) -> Markup {
+fn input(name: &str, label: &str, text: &str, help: &str, picker: Option<&str>) -> Html {
     let help_id = format!("{name}-help");
     html! { p {
         label for=(name) { (label) }

@@ -11,7 +11,7 @@ use cairn_ruleset::plan::settings::differences;
 use cairn_types::channels::History;
 use cairn_types::failure::Failure;
 use cairn_types::query::Query;
-use maud::{Markup, html};
+use maud::html;
 use tokio::runtime::Handle;
 
 use super::{Editor, Shared, field, handle};
@@ -45,7 +45,7 @@ pub(super) async fn show(editor: Shared, uri: Uri, Query(query): Query<Fields>) 
 }
 
 impl Editor {
-    fn former_values(&self, known: &History, versions: [&str; 2]) -> Result<Markup, Failure> {
+    fn former_values(&self, known: &History, versions: [&str; 2]) -> Result<maud::Html, Failure> {
         let [old, new] = versions.map(|name| {
             Handle::current().block_on(async {
                 Version::download(&self.client, &find(&self.client, known, name).await?).await

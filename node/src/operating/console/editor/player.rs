@@ -19,7 +19,7 @@ use cairn_types::failure::Failure;
 use cairn_types::query::Query;
 use cairn_types::status::Status;
 use cairn_types::value::ParamValue;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::runtime::Handle;
 
 use super::live::TIMEOUT;
@@ -101,7 +101,7 @@ impl Editor {
         kills: &Killed,
         fields: &Fields,
         agent_zone: Option<&str>,
-    ) -> Result<Markup, Failure> {
+    ) -> Result<Html, Failure> {
         let given = |name| Some(field(fields, name)).filter(|text| !text.is_empty());
         let scope = Scope::new(given("zone").or(agent_zone), given("shard"))
             .map_err(|error| Failure::usage(error.to_string()))?;
@@ -154,11 +154,7 @@ fn text(value: &ParamValue) -> String {
     }
 }
 
-fn values(
-    version: &Version,
-    kills: &Killed,
-    query: targeting::Query<'_>,
-) -> Result<Markup, Failure> {
+fn values(version: &Version, kills: &Killed, query: targeting::Query<'_>) -> Result<Html, Failure> {
     let (kills, now_ms) = (Kills::new(kills.keys().cloned()), query.now_ms);
     let live = version.evaluator(false)?.with_kills(&kills);
     let (image, overrides) = (live.image(), version.contents.targeted_overrides());

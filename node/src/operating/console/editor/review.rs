@@ -21,7 +21,7 @@ use cairn_types::failure::Failure;
 use cairn_types::query::Query;
 use cairn_types::text::plural;
 use cairn_types::versions::Versions;
-use maud::{Markup, html};
+use maud::html;
 use tokio::runtime::Handle;
 
 use super::{Editor, Page, Shared, field, handle, status};
@@ -76,7 +76,11 @@ struct Baseline {
 
 impl Editor {
     /// Renders the review of an edit that has not been saved.
-    pub(super) fn effect(&self, sources: &[Source], files: &[Rewrite]) -> Result<Markup, Failure> {
+    pub(super) fn effect(
+        &self,
+        sources: &[Source],
+        files: &[Rewrite],
+    ) -> Result<maud::Html, Failure> {
         let (old, new) = (self.compile(sources)?, self.compile(&Rewrite::apply(files, sources))?);
         Ok(
             html! { h2 { "If you save this" } (plan::quick_markup(&old, &new, "cairn plan --full")?) },
@@ -233,7 +237,7 @@ impl Editor {
     }
 }
 
-fn reverts_notice(reverts: &[Revert]) -> Markup {
+fn reverts_notice(reverts: &[Revert]) -> maud::Html {
     let has_form = |one: &&Revert| {
         ["param", "loot_table", "timer", "audience"].contains(&one.kind)
             && !one.removes_declaration()

@@ -8,7 +8,7 @@ use cairn_console::editor::{Save, pages};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::query::Query;
-use maud::{Markup, html};
+use maud::html;
 
 use super::{Editor, Page, Shared, field, handle, status};
 
@@ -40,7 +40,7 @@ impl Editor {
         self.session.derive_token(&["discard", &save.number.to_string()])
     }
 
-    fn list_saves(&self, status: StatusCode, outcome: &Markup) -> Page {
+    fn list_saves(&self, status: StatusCode, outcome: &maud::Html) -> Page {
         let sources = self.read()?;
         let token = self.saves.next(&sources).map(|save| self.discard_token(save));
         let is_watched = self.workspace.is_watched;

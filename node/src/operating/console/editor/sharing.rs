@@ -15,7 +15,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::query::Query;
 use cairn_types::text::plural;
-use maud::{Markup, html};
+use maud::html;
 
 use super::super::git::{Commit, Merged, Position, Repository};
 use super::{Editor, Page, Shared, field, handle, status};
@@ -100,7 +100,7 @@ impl Editor {
     }
 
     /// Says whether the checkout is behind or ahead.
-    pub(super) fn banner(&self) -> Option<Markup> {
+    pub(super) fn banner(&self) -> Option<maud::Html> {
         let position = self.workspace.git.as_ref()?.position();
         let is_behind = position.as_ref().is_ok_and(|one| !one.behind.is_empty());
         let is_doubtful = !position.as_ref().is_ok_and(|one| one.fetch_failure.is_none());
@@ -115,14 +115,14 @@ impl Editor {
         )
     }
 
-    fn git_form(&self, inside: &Markup) -> Markup {
+    fn git_form(&self, inside: &maud::Html) -> maud::Html {
         html! { form method="post" action="/edit/git" autocomplete="off" {
             input type="hidden" name="token" value=(self.git_token());
             (inside)
         } }
     }
 
-    fn sharing_page(&self, status: StatusCode, outcome: &Markup) -> Page {
+    fn sharing_page(&self, status: StatusCode, outcome: &maud::Html) -> Page {
         let state = self.git_state(&self.compilation()?)?;
         let Position { upstream, ahead, behind, fetch_failure } = &state.position;
         let body = html! {
@@ -147,7 +147,7 @@ impl Editor {
     }
 
     /// Offers to commit the changed files that go into a version.
-    pub(super) fn uncommitted_form(&self, state: &State, is_review: bool) -> Markup {
+    pub(super) fn uncommitted_form(&self, state: &State, is_review: bool) -> maud::Html {
         html! { @if !state.uncommitted.is_empty() { section id="uncommitted" {
             h2 { "Not committed" }
             div class="card" { (self.git_form(&html! {
@@ -170,7 +170,7 @@ impl Editor {
         (!all.is_empty()).then(|| self.session.derive_token(&["include", &all.join("\0")]))
     }
 
-    fn consent(&self, state: &State) -> Markup {
+    fn consent(&self, state: &State) -> maud::Html {
         html! { @if let Some(token) = self.consent_token(state) { div id="by-hand" {
             ul class="notice look" {
                 @for one in state.by_hand() { li { "Commit by " (one.author) ": " (one.subject) } }
@@ -184,7 +184,7 @@ impl Editor {
     }
 
     /// Renders Git's inputs and buttons of the form that publishes.
-    pub(super) fn publish_controls(&self, state: Option<&State>) -> Markup {
+    pub(super) fn publish_controls(&self, state: Option<&State>) -> maud::Html {
         let is_behind = state.is_none_or(|one| !one.position.behind.is_empty());
         html! {
             @if let Some(state) = state { (self.consent(state)) }
@@ -283,7 +283,7 @@ impl Editor {
     }
 
     /// Returns the outcome, or the form with the choices that it needs first.
-    fn get_changes(&mut self, sent: &Fields) -> Result<Result<String, Markup>, Failure> {
+    fn get_changes(&mut self, sent: &Fields) -> Result<Result<String, maud::Html>, Failure> {
         let git = self.git()?;
         // The commits of an earlier fetch can be merged while the remote is unreachable.
         if git.position()?.behind.is_empty() {
@@ -321,7 +321,7 @@ fn place(Position { upstream, ahead, behind, fetch_failure }: &Position) -> Stri
         + if fetch_failure.is_some() { ", as far as is known: it cannot be reached." } else { "." }
 }
 
-fn commits(all: &[Commit]) -> Markup {
+fn commits(all: &[Commit]) -> maud::Html {
     html! { ul class="card" { @for one in all { li {
         (one.subject) small { (one.author) ", " code { (format!("{:.8}", one.hash)) } }
     } } } }
@@ -331,7 +331,7 @@ fn choice(
     Conflict { id, file, place, values }: &Conflict,
     authors: &[String; 2],
     sent: &Fields,
-) -> Markup {
+) -> maud::Html {
     let name = format!("{KEEP}{id}");
     html! { fieldset class="conflict" {
         legend { (place) }

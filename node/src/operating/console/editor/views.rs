@@ -14,7 +14,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::KillStatus;
 use cairn_types::query::Query;
-use maud::{Markup, html};
+use maud::html;
 
 use super::live::Hosts;
 use super::{Editor, Shared, field, handle, status};
@@ -22,7 +22,7 @@ use super::{Editor, Shared, field, handle, status};
 /// The rules that a page describes.
 pub(super) struct Subject {
     pub(super) rules: Traced,
-    pub(super) description: Markup,
+    pub(super) description: maud::Html,
     /// The kills of a past moment; `None` for today's.
     pub(super) kills: Option<Killed>,
     /// The channel on which they are live; `None` for the saved rules.
@@ -69,8 +69,8 @@ impl Editor {
         (title, inputs): (&str, &[[&str; 3]]),
         (query, choices): (&Fields, &[[&str; 2]]),
         subject: Result<Subject, Failure>,
-        more: impl Fn(&Subject) -> Markup,
-        answer: impl Fn(&Subject, &Killed) -> Result<Markup, Failure>,
+        more: impl Fn(&Subject) -> maud::Html,
+        answer: impl Fn(&Subject, &Killed) -> Result<maud::Html, Failure>,
     ) -> Response {
         let more = match &subject {
             Ok(subject) => more(subject),
@@ -78,7 +78,7 @@ impl Editor {
             Err(failure) if failure.exit == Exit::Usage => {
                 self.subject(query).as_ref().map(more).unwrap_or_default()
             }
-            Err(_) => Markup::default(),
+            Err(_) => maud::Html::default(),
         };
         let result = subject.and_then(|subject| {
             // Kill switches outlast releases, so they concern the saved rules too. Those also open in an outage.

@@ -9,7 +9,7 @@ use cairn_ruleset::lang::Source;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::text::name_list;
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::runtime::Handle;
 
 use super::{Editor, commit};
@@ -36,7 +36,7 @@ impl Editor {
         sources: &[Source],
         files: &[Rewrite],
         (verb, message): (&str, &str),
-    ) -> Result<Markup, Failure> {
+    ) -> Result<Html, Failure> {
         self.verify(Rewrite::apply(files, sources))?;
         let names = files.iter().map(|file| file.name.as_str()).collect::<Vec<_>>().join(", ");
         let folder = cairn_sources::base(&self.workspace.rules)

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cairn_console::parts;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Failure, Table, Terms, Version};
 
@@ -35,7 +35,7 @@ pub(super) fn write(path: &Path, version: &Version, tables: &[Table<'_>]) -> Res
     parts::write(path, &format!("Drop chances of {}", version.contents.ruleset), &body)
 }
 
-fn row(item: &str, amount: &str, chances: [Option<f64>; 2]) -> Markup {
+fn row(item: &str, amount: &str, chances: [Option<f64>; 2]) -> Html {
     html! { tr {
         td { (item) }
         td class="number" { (amount) }
@@ -44,7 +44,7 @@ fn row(item: &str, amount: &str, chances: [Option<f64>; 2]) -> Markup {
 }
 
 /// Names the version that a page describes.
-pub(crate) fn provenance(version: &Version) -> Markup {
+pub(crate) fn provenance(version: &Version) -> Html {
     let contents = &version.contents;
     html! { p {
         (contents.ruleset) ", "
@@ -53,7 +53,7 @@ pub(crate) fn provenance(version: &Version) -> Markup {
     } }
 }
 
-pub(crate) fn pities(terms: &Terms<'_>) -> Markup {
+pub(crate) fn pities(terms: &Terms<'_>) -> Html {
     html! {
         @for pity in &terms.pities { p {
             "Pity: " (pity.entry) @for better in &pity.or_better { " or " (better) }
