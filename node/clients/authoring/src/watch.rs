@@ -8,15 +8,14 @@
 //! another directory (after a checkout, a move of a parent, a switched `current` symlink, or deletion and
 //! re-creation), the watch moves there.
 //!
-//! Table sources, plain files and schemas may lie beside the directory, or not exist yet, and may be large.
+//! Imports, table sources, plain files and schemas may lie beside the directory, or not exist yet, and may be large.
 //! Their metadata is therefore polled, and compared again on every notification.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use cairn_merkle::Digest;
 use cairn_ruleset::lang::Source;
@@ -44,6 +43,9 @@ const POLL_INTERVAL_FACTOR: u32 = 20;
 /// A function that reads a folder's sources.
 pub type Read = fn(&Path) -> Result<Vec<Source>, SourcesError>;
 
+/// A file's time of modification, its length, and its device and inode.
+type Stamp = (SystemTime, u64, (u64, u64));
+
 pub struct Watch {
     path: PathBuf,
     read: Read,
@@ -58,8 +60,9 @@ pub struct Watch {
     pending: Option<Instant>,
     /// Ends the notifications when it is dropped.
     watcher: RecommendedWatcher,
-    /// Imported files outside the folder. Their directories are watched too.
-    imported: Arc<Mutex<BTreeSet<PathBuf>>>,
+    /// Imported files outside the folder, and their metadata before the last read.
+    imports: Vec<PathBuf>,
+    import_stamps: Vec<Option<Stamp>>,
     /// Device and inode of the watched directory.
     dir_id: Option<(u64, u64)>,
     /// Set when the folder, and thus the watch, is removed. A new folder may reuse the inode.
@@ -90,26 +93,13 @@ impl Watch {
         let root = path.clone();
         let removed = Arc::new(AtomicBool::new(false));
         let is_gone = Arc::clone(&removed);
-        let imported = Arc::new(Mutex::new(BTreeSet::new()));
-        let external = Arc::clone(&imported);
         let mut watcher =
             notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
                 let needs_scan = |event: notify::Event| {
                     if event.kind.is_remove() && event.paths.contains(&root) {
                         is_gone.store(true, Relaxed);
                     }
-                    // Ignore unrelated files in the directories of imports.
-                    let is_imported = || {
-                        let external = external.lock().unwrap_or_else(PoisonError::into_inner);
-                        event.paths.iter().any(|at| external.contains(at))
-                    };
-                    // FSEvents reports paths with their links resolved, so they cannot be compared.
-                    let is_inside = || {
-                        cfg!(target_os = "macos")
-                            || event.paths.iter().any(|at| at.starts_with(&root))
-                    };
-                    event.need_rescan()
-                        || is_relevant(&event.kind) && (is_inside() || is_imported())
+                    event.need_rescan() || is_relevant(&event.kind)
                 };
                 // An error, such as an overflow, means that events were missed, so rescan.
                 if event.map_or(true, needs_scan) {
@@ -130,7 +120,8 @@ impl Watch {
             notified,
             pending: None,
             watcher,
-            imported,
+            imports: Vec::new(),
+            import_stamps: Vec::new(),
             dir_id,
             removed,
         })
@@ -149,8 +140,6 @@ impl Watch {
             // The directory was removed again. The next poll detects its replacement.
             Err(_) => None,
         };
-        // The directories of imports may have changed too.
-        self.imported.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }
 
     /// Waits for a notification, a replaced directory or changed inputs, and returns the time of detection.
@@ -168,7 +157,8 @@ impl Watch {
                 Err(_) => {}
             }
             let polled = Instant::now();
-            if self.inputs.refreshed() != self.inputs {
+            if self.inputs.refreshed() != self.inputs || self.stamp_imports() != self.import_stamps
+            {
                 return Ok(polled);
             }
             period = POLL_PERIOD.max(polled.elapsed() * POLL_INTERVAL_FACTOR);
@@ -209,21 +199,20 @@ impl Watch {
         current.iter().any(|one| !before.contains(one)).then_some(current)
     }
 
-    /// Watches the directories of imported files. Directories that are no longer needed stay watched, but
-    /// their events are ignored.
+    /// Polls the imported files. A new one has no stamp yet, so an edit since its read is not missed.
     fn watch_imports(&mut self, sources: &[Source]) {
         let Ok(base) = cairn_sources::base(&self.path) else { return };
         let external = sources.iter().filter(|source| source.name.starts_with("../"));
-        let current: BTreeSet<PathBuf> =
+        self.imports =
             external.map(|source| cairn_sources::import_path(&base, &source.name)).collect();
-        let mut imported = self.imported.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = std::mem::replace(&mut *imported, current.clone());
-        // `watch` waits for the watcher's thread, which takes this lock.
-        drop(imported);
-        for folder in current.difference(&before).filter_map(|path| path.parent()) {
-            // If this fails, the import is still reread on the next edit of another file.
-            let _ = self.watcher.watch(folder, RecursiveMode::NonRecursive);
-        }
+    }
+
+    fn stamp_imports(&self) -> Vec<Option<Stamp>> {
+        let stamp = |path: &PathBuf| {
+            let metadata = path.metadata().ok()?;
+            Some((metadata.modified().ok()?, metadata.len(), identity(path)?))
+        };
+        self.imports.iter().map(stamp).collect()
     }
 
     /// Waits until notifications stop, or the maximum delay expires. Later changes trigger another read.
@@ -250,6 +239,7 @@ impl Watch {
             self.pending = None;
             // Move the watch before reading, so that no edit is missed in between.
             self.rewatch();
+            self.import_stamps = self.stamp_imports();
             match (self.read)(&self.path) {
                 Ok(sources) => {
                     self.unreadable = None;
@@ -312,7 +302,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn detects_edit_of_imported_file() {
+    async fn follows_an_imported_file_also_after_its_folder_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let (rules, shared) = (dir.path().join("hunt"), dir.path().join("shared"));
         for folder in [&rules, &shared] {
@@ -324,7 +314,14 @@ mod tests {
         let mut watch = Watch::start(&rules, cairn_sources::read).unwrap();
         watch.set_baseline(&cairn_sources::read(&rules).unwrap());
         std::fs::write(shared.join("z.rules.hcl"), "two").unwrap();
-        assert!(text(&mut watch).await.contains("two"));
+        assert_eq!(text(&mut watch).await, "two");
+        std::fs::remove_dir_all(&shared).unwrap();
+        assert!(!text(&mut watch).await.contains("two"));
+        std::fs::create_dir(&shared).unwrap();
+        for edit in ["three", "four"] {
+            std::fs::write(shared.join("z.rules.hcl"), edit).unwrap();
+            assert_eq!(text(&mut watch).await, edit);
+        }
     }
 
     #[tokio::test]
