@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use cairn_console::editor::period;
 use cairn_ruleset::lang::{self, raw, raw::RawBlock};
+use similar::TextMerge;
 
 use super::{BASE, OURS, Resolver, THEIRS, Unmergeable, Value, align, changed_side, numbered};
 
@@ -214,10 +215,9 @@ fn merge_statement(
         return Ok(sides[side].map(Statement::text).unwrap_or_default());
     };
     let all = [base, ours, theirs];
+    let texts = all.map(|one| &one.file[one.inside.clone()]);
     let inside = match all.map(|one| one.block) {
-        _ if let Some(side) = changed_side(all.map(|one| &one.file[one.inside.clone()])) => {
-            all[side].file[all[side].inside.clone()].to_owned()
-        }
+        _ if let Some(side) = changed_side(texts) => texts[side].to_owned(),
         [Some(a), Some(b), Some(c)] => merge_body(
             place,
             [body(base.file, a), body(ours.file, b), body(theirs.file, c)],
@@ -231,13 +231,17 @@ fn merge_statement(
                 .extend(ours.iter().filter(|one| !before.contains(*one) && !known.contains(*one)));
             format!("[{}]", merged.join(", "))
         }
-        _ => {
-            let kept = all[resolver.side(place, all.map(|one| Some(one.value())))];
-            kept.file[kept.inside.clone()].to_owned()
-        }
+        _ if let Some(merged) = by_line(texts) => merged,
+        _ => texts[resolver.side(place, all.map(|one| Some(one.value())))].to_owned(),
     };
     Ok([around(place, all.map(|one| one.lead))?, &inside, around(place, all.map(|one| one.trail))?]
         .concat())
+}
+
+/// Merges edits of different lines of one value, such as a long list, as Git does.
+fn by_line([base, ours, theirs]: [&str; 3]) -> Option<String> {
+    let merge = TextMerge::from_lines(base, ours, theirs);
+    (!merge.is_conflicted()).then(|| merge.to_string())
 }
 
 /// Merges the text around statements, in which only comments matter.
@@ -368,6 +372,20 @@ param "gold" {
         let [conflict] = &resolver.conflicts[..] else { panic!("{resolver:?}") };
         let theirs = conflict.values[THEIRS].as_ref().unwrap();
         assert_eq!(theirs.text, "from 2028-02-15 18:00 until 2028-02-15 20:00 (UTC)");
+    }
+
+    #[test]
+    fn different_lines_of_one_value_both_stay() {
+        let file = |first: &str, last: &str| {
+            format!("audience \"a\" {{\n  players = [\n{first}    2, # bo\n    3,\n{last}  ]\n}}\n")
+        };
+        let (first, last) = ("    1, # ann\n", "    4, # dee\n");
+        let check = |theirs: String| {
+            let texts = [file("", ""), file(first, ""), theirs];
+            merged(true, |resolver| rules(texts.each_ref().map(String::as_str), resolver)).unwrap()
+        };
+        assert_eq!(check(file("", last)), (file(first, last), Vec::new()));
+        assert_eq!(check(file(last, "")).1, ["audience a players"]);
     }
 
     #[test]
