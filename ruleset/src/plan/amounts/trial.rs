@@ -3,6 +3,7 @@
 //! Each input starts at random. While a comparison keeps the rule from firing, a field that it reads is drawn again, or
 //! set next to its bound. Draws such as `chance` count as lucky, so a rare rule costs no more than a common one.
 //! One more input is built in the same way for each branch of a value, such as a milestone or a row of a lookup.
+//! If a branch needs a draw that only one version makes, the other gets the luck that pays the closest amounts.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -12,8 +13,8 @@ use crate::page::Page;
 use crate::plan::Comparison;
 use crate::plan::scenario::sample_value;
 use crate::plan::space::{Side, Space};
-use crate::plan::symbolic::Source;
 use crate::plan::symbolic::formula::{Branch, Formula};
+use crate::plan::symbolic::{Id, Source};
 use crate::rng;
 use crate::scope::Scope;
 use crate::targeting::Query;
@@ -26,6 +27,8 @@ const FAILURES_MAX: u64 = 8;
 /// The most branches of each version, and the most changes to an input for one. Many cannot be reached.
 const BRANCHES_MAX: usize = 512;
 const BRANCH_REPAIRS_MAX: u64 = 100;
+/// The most branches of the other version among which the closest amounts are sought.
+const ALTERNATIVES_MAX: usize = 16;
 const SIDES: [Side; 2] = [Side::Old, Side::New];
 
 /// A place, a player and a time.
@@ -80,24 +83,15 @@ impl<'a> Trial<'a> {
         let inputs = SIDES.map(|side| space.inputs_by_slot(side));
         let timers = [0, 1].map(|side| self.active_timers(side, situation.at_ms));
         let branches = self.branches(is_paired);
-        let have_own_draws = match &self.formulas {
-            [Some(old), Some(new)] if is_paired => old.draws_unlike(new) && new.draws_unlike(old),
-            _ => false,
-        };
+        let lucky = [0, 1].map(|side| {
+            let own = branches.iter().filter(|branch| is_paired && self.has_own_draw(side, branch));
+            Vec::from_iter(own.take(ALTERNATIVES_MAX))
+        });
         let any = std::iter::repeat_n(&[][..], INPUTS as usize);
         for (branch, number) in any.chain(branches.iter().map(Vec::as_slice)).zip(0..) {
             if rows.is_empty() && number >= FAILURES_MAX {
                 break;
             }
-            // If each version makes a draw of its own, the two may agree on every seed, so neither is forced.
-            let is_shared = |test| {
-                sides
-                    .clone()
-                    .all(|side| self.formulas[side].as_ref().is_some_and(|one| one.has(test)))
-            };
-            let lucky = Vec::from_iter(
-                branch.iter().copied().filter(|(test, _)| !have_own_draws || is_shared(*test)),
-            );
             let start = space.inputs.iter().zip(0..).map(|(input, index)| match number {
                 0 if input.accepts(input.max) => input.max,
                 1 if input.accepts(input.min) => input.min,
@@ -132,13 +126,20 @@ impl<'a> Trial<'a> {
                     ))
                 });
                 let Some((side, obstacle)) = obstacle else {
-                    rows.push([0, 1].map(|side| {
+                    let mut row = [0, 1].map(|side| {
                         let formula =
                             self.formulas[side].as_mut().filter(|_| sides.contains(&side));
                         formula
-                            .map(|one| one.run(&|source| read(side, &point, source), &lucky))
+                            .map(|one| one.run(&|source| read(side, &point, source), branch))
                             .unwrap_or_default()
-                    }));
+                    });
+                    if let Some(other) = (0..2).find(|other| self.has_own_draw(1 - other, branch)) {
+                        let read = |source| read(other, &point, source);
+                        for alternative in &lucky[other] {
+                            self.approach(&mut row, other, &[branch, alternative].concat(), &read);
+                        }
+                    }
+                    rows.push(row);
                     break;
                 };
                 let Some(at) = obstacle.slot.and_then(|slot| inputs[side].get(&slot)) else {
@@ -154,6 +155,37 @@ impl<'a> Trial<'a> {
             }
         }
         rows
+    }
+
+    fn has_own_draw(&self, side: usize, branch: &[(Id, bool)]) -> bool {
+        let both = self.formulas[side].as_ref().zip(self.formulas[1 - side].as_ref());
+        both.is_some_and(|(own, other)| own.has_own_draw(branch, other))
+    }
+
+    /// Replaces each value of one version by that in its `branch`, if this is closer to the other version's by ratio.
+    fn approach(
+        &mut self,
+        row: &mut [Vec<i64>; 2],
+        side: usize,
+        branch: &[(Id, bool)],
+        read: &dyn Fn(Source) -> i64,
+    ) {
+        let Some(formula) = &mut self.formulas[side] else { return };
+        if formula.obstacle(read, branch, 0).is_some() {
+            return;
+        }
+        for (at, (field, value)) in
+            self.fields[side].iter().zip(formula.run(read, branch)).enumerate()
+        {
+            let twin = self.fields[1 - side].iter().position(|one| one.key == field.key);
+            let Some(wanted) = twin.map(|twin| row[1 - side][twin] as f64) else { continue };
+            let distance = |value: i64| {
+                (value as f64 - wanted).abs() / ((value as f64).abs() + wanted.abs()).max(1.0)
+            };
+            if distance(value) < distance(row[side][at]) {
+                row[side][at] = value;
+            }
+        }
     }
 
     fn branches(&self, is_paired: bool) -> Vec<Branch> {

@@ -136,18 +136,14 @@ impl Formula {
         matches!(self.parts[self.values[value].1].op, Op::Const(_))
     }
 
-    pub(in crate::plan) fn has(&self, id: Id) -> bool {
+    fn has(&self, id: Id) -> bool {
         self.known.contains_key(&id)
     }
 
-    /// Returns whether it has a conditional on a draw that the `other` version does not make.
-    pub(in crate::plan) fn draws_unlike(&self, other: &Formula) -> bool {
-        self.parts.iter().any(|part| match part.op {
-            Op::Apply(SELECT, [.., Some(test)]) => {
-                self.parts[test].has_draw && !other.has(self.parts[test].id)
-            }
-            _ => false,
-        })
+    /// Returns whether the branch depends on a draw of this version that the `other` does not make.
+    pub(in crate::plan) fn has_own_draw(&self, branch: &[(Id, bool)], other: &Formula) -> bool {
+        let is_draw = |test| self.known.get(test).is_some_and(|at| self.parts[*at].has_draw);
+        branch.iter().any(|(test, _)| is_draw(test) && !other.has(*test))
     }
 
     /// Returns up to `limit` branches of the values. Those that the `other` version lacks come first.

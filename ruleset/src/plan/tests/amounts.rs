@@ -87,6 +87,8 @@ fn a_typo_in_a_rare_branch_is_found() {
         ),
         ("chance(0.000001) ? «300¦30000» : 10".to_owned(), "(10 to 30000)"),
         ("«¦chance(0.000001) ? 30000 : »10".to_owned(), "(10 to 30000)"),
+        ("chance(«0.000002¦0.000001») ? «300¦30000» : 10".to_owned(), "(10 to 30000)"),
+        ("«¦chance(0.000001) ? 30000 : »chance(0.00001) ? 300 : 10".to_owned(), "(10 to 30000)"),
         (String::from_iter((25..45).map(lookup)) + "250", "(250 to 3700)"),
     ] {
         let rule = format!("rule \"a\" {{;on = boss_kill;emit \"x\" {{ n = {value} }};}}");
@@ -94,6 +96,18 @@ fn a_typo_in_a_rare_branch_is_found() {
     }
     let same = "rule \"a\" {;on = claim;when = trigger.level == 4;emit \"x\" { n = trigger.level * «trigger.level¦4» };}";
     assert_eq!(amounts(same, true), ["a.n 16; no input was found on which it differs"]);
+}
+
+#[test]
+fn other_odds_of_a_rare_branch_change_no_amount() {
+    for value in [
+        "chance(«0.000002¦0.000001») ? trigger.level * 1000 : 10",
+        "«chance(0.000001) ? trigger.level * 1000 : 10¦chance(0.999999) ? 10 : trigger.level * 1000»",
+    ] {
+        let rule = format!("rule \"a\" {{;on = boss_kill;emit \"x\" {{ n = {value} }};}}");
+        let lines = amounts(&rule, false);
+        assert!(lines[0].ends_with("no input was found on which it differs"), "{lines:?}");
+    }
 }
 
 const FORMULAS: &str = r#"
