@@ -163,7 +163,7 @@ pub const BUGS: [SeededDefect; 36] = [
         "damaged_counts_as_held",
         "real: a corrupt fragment counts as stored and is never fetched again",
         &["I10"],
-        463,
+        792,
     ),
     defect(
         Bug::TornImageIsServed,
