@@ -61,7 +61,7 @@ fn unreported_loss(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
             blocker.kind == BlockerKind::ContentMissing
                 && blocker.channel.as_deref() == Some(channel)
         });
-        // The end of a partition brings new sources, so the search begins again.
+        // The end of a partition brings new sources, so the search begins again. So it does if a fragment arrives.
         let is_due = (agent.is_controller || state.is_served)
             && timeline.is_network_steady(from, check.at)
             && timeline.content_losses.iter().any(|gone| {
@@ -71,6 +71,7 @@ fn unreported_loss(timeline: &Timeline, check: &StatusCheck) -> Option<String> {
             })
             && timeline.always(check.agent, (from, check.at), |_, agent| {
                 agent.directive(channel).is_some_and(|then| then.target == *target)
+                    && agent.channels[channel].fragments_count == state.fragments_count
             });
         (is_due && !is_reported).then(|| {
             format!("{} does not report that {} of {channel} is lost", agent.name, target.version)

@@ -94,6 +94,8 @@ pub struct ChannelState {
     pub is_revoked: bool,
     /// Whether all unauthorized signatures are from a `controller.key`.
     pub needs_countersignature: bool,
+    /// The number of fragments of the directive's target on the node's disk. It is counted only while that is lost.
+    pub fragments_count: usize,
     /// The generation and the version that games read.
     pub serving: Option<(u64, Digest)>,
     /// The rules that games see as disabled.

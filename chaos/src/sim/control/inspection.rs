@@ -134,6 +134,30 @@ impl Cluster {
                 });
             }
         }
+        self.count_fragments();
+    }
+
+    /// Records how much of each lost version the nodes have. Another version may bring a fragment that both share.
+    fn count_fragments(&mut self) {
+        for slot in self.slots() {
+            let Some(process) = &mut self.processes[slot] else { continue };
+            let disk = &self.world.nodes[slot].disk;
+            for (channel, state) in &Arc::clone(&process.truth).channels {
+                let target = state.directive.as_ref().map(|directive| directive.target.digest);
+                let lost = target.filter(|one| self.observer.timeline.is_lost(one, self.world.now));
+                let Some(bundle) = lost.and_then(|one| self.versions.bundle(&one)) else {
+                    continue;
+                };
+                let blobs = bundle.blobs.iter();
+                let count = blobs.filter(|(blob, _)| disk.content(&blob.digest).is_some()).count();
+                if count != state.fragments_count
+                    && let Some(truth) = process.truth_mut(channel)
+                {
+                    truth.fragments_count = count;
+                }
+            }
+        }
+        self.observe();
     }
 
     pub(super) fn record_publication(
