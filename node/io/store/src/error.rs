@@ -167,7 +167,9 @@ impl StoreError {
             StoreError::Damaged { .. } => true,
             StoreError::Database { source, .. } => match &**source {
                 redb::Error::Corrupted(_) => true,
-                redb::Error::Io(source) => source.kind() == ErrorKind::InvalidData,
+                redb::Error::Io(source) => {
+                    matches!(source.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof)
+                }
                 _ => false,
             },
             _ => false,

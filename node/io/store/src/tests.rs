@@ -293,6 +293,19 @@ fn store_opens_after_corruption_of_any_page() {
 }
 
 #[test]
+fn a_truncated_database_is_set_aside() {
+    let dir = tempfile::tempdir().unwrap();
+    let state = dir.path().join("state");
+    let first = open(&state).unwrap().identity.node();
+    let head = fs::read(state.join("cairn.redb")).unwrap()[..100].to_vec();
+    fs::write(state.join("cairn.redb"), &head).unwrap();
+    let error = open(&state).err().unwrap();
+    Store::reinitialize(error, &StateDir::open(&state).unwrap(), first).unwrap();
+    assert_eq!(fs::read(state.join("cairn.redb.damaged")).unwrap(), head);
+    assert_ne!(open(&state).unwrap().identity.node(), first);
+}
+
+#[test]
 fn node_starts_after_crash_during_key_retirement() {
     let dir = tempfile::tempdir().unwrap();
     let state = dir.path().join("state");
