@@ -141,7 +141,8 @@ impl Session {
         self.report_gap(repeats)?;
         if self.checked_losses.replace(log.losses()) != Some(log.losses()) {
             let evicted = self.position.skip_evicted(&self.filter, log);
-            self.report_gap(evicted.or(has_expired.then_some(Gap::UNKNOWN)))?;
+            // The events of expired epochs cannot be counted.
+            self.report_gap(has_expired.then_some(Gap::UNKNOWN).or(evicted))?;
         }
         if is_starting {
             self.position.compact(log);

@@ -500,6 +500,20 @@ fn epoch_expiry_causes_no_gap_for_caught_up_consumer() {
 }
 
 #[test]
+fn a_gap_that_reaches_into_an_expired_epoch_has_no_count() {
+    let mut harness = Harness::new(&[("a", cursor(&[(1, 1)]))]);
+    harness.events(1, 1..=5);
+    let mut later = stream(2);
+    later.incarnation.epoch = 1;
+    harness.event(Dot { stream: later, seq: 1 }, "spawn", None, false);
+    harness.log.truncate_before(6);
+    harness.consumers.raise_horizon(1, Some(&harness.log), &mut harness.out);
+    harness.log.raise_horizon(1);
+    harness.open(7, "a", None);
+    assert_eq!(harness.outputs(), ["opened 7, missed None"]);
+}
+
+#[test]
 fn wait_for_unknown_cursor_times_out() {
     let mut harness = Harness::new(&[("a", Cursor::new())]);
     harness.open(7, "a", Some(cursor(&[(9, 1)])));
