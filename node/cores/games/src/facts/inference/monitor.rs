@@ -123,7 +123,7 @@ impl Monitor {
     ) -> Observation {
         let is_new_step = self.step != step || self.version != version;
         // Both ends are rounded, so that frequent snapshots lose no time.
-        let last = std::mem::replace(&mut self.observed_at, now).as_millis();
+        let last = self.observed_at.as_millis();
         let elapsed = now.as_millis().saturating_sub(last).min(OBSERVATION_MAX_MS);
         let mut delta: Tally = self.slots.iter().map(|slot| slot.time(elapsed)).sum();
         if is_new_step {
@@ -131,6 +131,7 @@ impl Monitor {
         }
         self.lengths.begin(version, step.map(|step| step.bake), now);
         delta = delta + self.update_slots(&liveness.servers, is_new_step, now);
+        self.observed_at = now;
         for slot in self.slots.iter().filter(|slot| slot.status == Status::Up) {
             self.lengths.record_run(slot, now);
         }
@@ -349,6 +350,9 @@ impl Monitor {
             let limit = if is_new_step { Duration::from_millis(START_MS) } else { SHORT_MAX };
             *is_probed || *age >= limit || (is_steady && *age * 2 >= eldest)
         });
+        // Runs that end together, as in a deploy, have not replaced one another.
+        let has_ended_now = !server.is_running() && server.age > now.since(self.observed_at);
+        let may_follow = |slot: &Slot| !(has_ended_now && slot.vacancy(now).is_zero());
         let vacancy = |status, fits: &dyn Fn(&Slot) -> bool| {
             let vacant = self.slots.iter().enumerate().rev().filter(|(_, slot)| {
                 slot.status == status && !slot.server.is_probed && !is_probed && fits(slot)
@@ -364,13 +368,13 @@ impl Monitor {
         // A job that hangs grows as old as a server, and one that fails may outlast its usual runs.
         let needed = self.job_limit(name).map(|limit| limit.max(Duration::from_millis(START_MS)));
         let may_rename = is_server && server.worked_for() >= needed.unwrap_or_default();
-        let found = vacancy(Status::Missing, &is_own)
+        let found = vacancy(Status::Missing, &|one| is_own(one) && may_follow(one))
             .or_else(|| {
                 vacancy(Status::Free, &|one| {
                     is_own(one) && (is_steady || is_server || is_next(one))
                 })
             })
-            .or_else(|| vacancy(Status::Missing, &|_| may_rename));
+            .or_else(|| vacancy(Status::Missing, &|one| may_rename && may_follow(one)));
         found.or_else(|| {
             (is_server && has_room).then(|| {
                 let mut slot = Slot::new(!is_new_step, now);

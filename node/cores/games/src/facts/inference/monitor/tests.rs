@@ -159,6 +159,19 @@ fn a_crash_loop_is_reported_until_it_ends_and_is_no_part_of_the_baseline() {
 }
 
 #[test]
+fn runs_that_end_together_are_no_streak_but_successive_ones_between_two_snapshots_are() {
+    for (overlap, expected) in [(2, 0), (0, 2)] {
+        let mut node = Node::with(&["match"]);
+        node.serve(NEW);
+        (0..2).for_each(|_| _ = node.start("match"));
+        node.run(overlap);
+        (0..3).for_each(|id| node.end(id, ServerState::Ended));
+        node.run(1);
+        assert_eq!((node.streak(), node.monitor.history.of(NEW).exits), (expected, 3));
+    }
+}
+
+#[test]
 fn an_outage_that_ends_with_the_version_leaves_the_record_of_that_version() {
     let mut node = Node::with(&["game"]);
     node.end(0, ServerState::Ended);
