@@ -52,9 +52,10 @@ export class HttpRequests {
     const endings = this.#endingsOf(socket);
     const end = (): void => {
       endings.delete(end);
-      // A websocket has no response to complete.
-      const isCutShort = !response.writableEnded && !isWebsocket;
-      const hasClientLeft = isCutShort && isClosedByClient(socket, response);
+      // A proxy ends the response that it has destroyed. A websocket has no response to complete.
+      const isDestroyed = isDestroyedByHandler(socket, response);
+      const isCutShort = (isDestroyed || !response.writableEnded) && !isWebsocket;
+      const hasClientLeft = isCutShort && !isDestroyed && isClosedByClient(socket);
       scope.status ??= response.statusCode;
       scope.clientLeft ??= hasClientLeft && !response.headersSent;
       this.requests.end(scope, isCutShort && !hasClientLeft);
@@ -85,13 +86,14 @@ export class HttpRequests {
   }
 }
 
+/** Tells whether the handler has destroyed the response with an error, as `pipeline` does when its source fails. */
+function isDestroyedByHandler(socket: Socket, response: Outgoing): boolean {
+  // That error closes the connection, unlike the one that Node gives to queued responses afterwards.
+  return Boolean(response.errored) && response.errored === socket.errored;
+}
+
 /** Tells who closed a connection before the end of its response. */
-function isClosedByClient(socket: Socket, response: Outgoing): boolean {
-  // The handler destroyed the response with an error, as `pipeline` does when its source fails. That error closes
-  // the connection, unlike the one that Node gives to queued responses afterwards.
-  if (response.errored && response.errored === socket.errored) {
-    return false;
-  }
+function isClosedByClient(socket: Socket): boolean {
   // A client closes or resets its connection. After an error in a handler, Express destroys it without either.
   return socket.readableEnded || Boolean(socket.errored);
 }

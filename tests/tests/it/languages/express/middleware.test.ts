@@ -112,6 +112,10 @@ const CASES: Record<string, Case> = {
     handler: (response) => pipeline(new Readable({ read: hang }).destroy(reset), response, hang),
     expected: FAILED,
   },
+  "a proxy that ends its destroyed response": {
+    handler: (response) => [response.write("a"), response.destroy(reset), response.end()],
+    expected: FAILED,
+  },
   "a client that leaves a hung handler": { handler: hang, leave: "destroy", expected: ABANDONED },
   "a client that resets": { handler: hang, leave: "resetAndDestroy", expected: ABANDONED },
   "a client that leaves its upload": {
