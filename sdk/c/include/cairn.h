@@ -1000,8 +1000,8 @@ enum cairn_status cairn_request_begin(struct cairn_rules *rules,
 
 /**
  * Declares a long poll or a stream, which is never overdue. While only such requests are open, `cairn_begin`
- * updates the rules, and so do other evaluations and reads unless a context is begun. Nothing does while
- * content of the current version is pinned. Accepts null.
+ * updates the rules, and so do other evaluations and reads unless a context is begun. Nothing does from
+ * `cairn_pin` until a change is reported, or from `cairn_roll_begun` until `cairn_end`. Accepts null.
  */
 void cairn_request_long_lived(struct cairn_request *request);
 

@@ -45,8 +45,6 @@ pub(crate) struct Callers {
     parked: Vec<Caller>,
     /// The address that identifies the thread whose evaluation is begun and not finished.
     unfinished: Option<*const ()>,
-    /// The thread that began the last evaluation.
-    begun_by: Weak<()>,
 }
 
 impl Callers {
@@ -71,20 +69,14 @@ impl Callers {
         self.parked.push(std::mem::replace(&mut self.current, next));
     }
 
-    /// Returns whether another thread began the previous evaluation.
     #[inline]
-    pub(crate) fn begin(&mut self) -> bool {
+    pub(crate) fn begin(&mut self) {
         self.current.is_displaced = false;
         if let Some(earlier) = self.unfinished.replace(self.current.thread.as_ptr()) {
             for caller in &mut self.parked {
                 caller.is_displaced |= caller.thread.as_ptr() == earlier;
             }
         }
-        let has_moved = !self.begun_by.ptr_eq(&self.current.thread);
-        if has_moved {
-            self.begun_by = Weak::clone(&self.current.thread);
-        }
-        has_moved
     }
 
     #[inline]

@@ -60,8 +60,8 @@ pub unsafe extern "C" fn cairn_request_begin(
 }
 
 /// Declares a long poll or a stream, which is never overdue. While only such requests are open, `cairn_begin`
-/// updates the rules, and so do other evaluations and reads unless a context is begun. Nothing does while
-/// content of the current version is pinned. Accepts null.
+/// updates the rules, and so do other evaluations and reads unless a context is begun. Nothing does from
+/// `cairn_pin` until a change is reported, or from `cairn_roll_begun` until `cairn_end`. Accepts null.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_request_long_lived(request: *mut cairn_request) {
     call(|| {

@@ -12,7 +12,10 @@ use crate::abi::{
 };
 use crate::callers::Callers;
 use crate::failure::{Failure, Result};
-use crate::{answer, args, cairn_content};
+use crate::{answer, args};
+
+/// Bounds the versions that stay mapped until a change is reported. A stream follows no further ones.
+const LEFT_VERSIONS_MAX: usize = 64;
 
 /// The rules of one channel, for one thread of a game. Opened by `cairn_open`, closed by `cairn_close`.
 // Locked during each call, so a concurrent call from another thread fails safely.
@@ -21,16 +24,18 @@ pub struct cairn_rules(pub(crate) Mutex<Rules>);
 pub(crate) struct Rules {
     pub(crate) reader: Reader,
     version: Arc<Version>,
-    /// The content that `cairn_pin` returns. Its reference count shows whether the game holds a pin.
-    content: Arc<cairn_content>,
-    /// The version that [`Rules::follow_streams`] last left. The arguments of that call may point into it.
-    left_version: Option<Arc<Version>>,
+    /// The versions that [`Rules::follow_streams`] has left since the last reported change. The game may still point
+    /// into them, and C# caches their texts by address.
+    left_versions: Vec<Arc<Version>>,
+    /// Whether the game has pinned content since the last reported change. It may have copied it.
+    has_pinned: bool,
+    /// Whether the game has rolled for a context, and has not ended that. C# and Java then begin a context again
+    /// between its result and its rolls, if another has replaced it.
+    has_rolled: bool,
     /// One context per trigger for loading the bytes of generated code, created on first use.
     contexts: Vec<Option<Context>>,
     /// The context started by `cairn_begin`.
     current: Option<Context>,
-    /// The time, the seed and the player of the last `cairn_begin`.
-    begun_with: (i64, u64, u64),
     outcome: Outcome,
     pity: Pity,
     pub(crate) callers: Callers,
@@ -72,12 +77,12 @@ impl Rules {
         let mut rules = Rules {
             pity: Pity::new(&version),
             reader,
-            content: Arc::new(cairn_content(Arc::clone(&version))),
             version,
-            left_version: None,
+            left_versions: Vec::new(),
+            has_pinned: false,
+            has_rolled: false,
             contexts: Vec::new(),
             current: None,
-            begun_with: (0, 0, 0),
             outcome: Outcome::new(),
             callers: Callers::default(),
         };
@@ -91,19 +96,20 @@ impl Rules {
         if !is_changed {
             return false;
         }
-        (self.version, self.left_version) = (self.reader.pin(), None);
+        (self.version, self.has_pinned) = (self.reader.pin(), false);
+        self.left_versions.clear();
         self.reset();
         true
     }
 
-    /// Updates a service that has only long-lived requests open. A context from `cairn_begin` keeps its version,
-    /// because its result or further rolls may follow. So does pinned content, which must agree with the results until
-    /// an update or a request tells the game to pin again.
+    /// Updates a service that has only long-lived requests open. The game learns of that only at its next update or
+    /// request, so nothing changes while it may hold anything that must agree with the results.
     #[inline]
     pub(crate) fn follow_streams(&mut self) {
-        let is_held = self.current.is_some() || Arc::strong_count(&self.content) > 1;
-        if !is_held && self.reader.follow_streams() {
-            self.left_version = Some(std::mem::replace(&mut self.version, self.reader.pin()));
+        let is_held = self.current.is_some() || self.has_pinned || self.has_rolled;
+        if !is_held && self.left_versions.len() < LEFT_VERSIONS_MAX && self.reader.follow_streams()
+        {
+            self.left_versions.push(std::mem::replace(&mut self.version, self.reader.pin()));
             self.reset();
         }
     }
@@ -111,7 +117,6 @@ impl Rules {
     /// Discards the state of the previous version.
     fn reset(&mut self) {
         self.callers.current.hold(&self.version);
-        self.content = Arc::new(cairn_content(Arc::clone(&self.version)));
         self.current = None;
         self.contexts.clear();
         self.contexts.resize_with(self.version.image().trigger_count(), || None);
@@ -175,9 +180,10 @@ impl Rules {
         Ok((answer::value(&self.version, param.name, param.slot.ty, found.value), found.variant))
     }
 
-    pub(crate) fn pin(&mut self) -> Arc<cairn_content> {
+    pub(crate) fn pin(&mut self) -> Arc<Version> {
         self.follow_streams();
-        Arc::clone(&self.content)
+        self.has_pinned = true;
+        Arc::clone(&self.version)
     }
 
     fn unknown(&self, kind: &str, name: &str) -> Failure {
@@ -186,16 +192,11 @@ impl Rules {
     }
 
     pub(crate) fn begin(&mut self, on: &str, now_ms: i64, seed: u64, player: u64) -> Result<()> {
-        // C# and Java repeat an evaluation that has moved to another thread, even between its result and its rolls.
-        let has_moved = self.callers.begin();
-        let is_same = std::mem::replace(&mut self.begun_with, (now_ms, seed, player))
-            == (now_ms, seed, player);
+        self.callers.begin();
         // A failure leaves no context, so a game that ignores the status cannot evaluate a stale one.
         let mut before = self.current.take();
         let version = Arc::as_ptr(&self.version);
-        if !(has_moved && is_same && before.is_some()) {
-            self.follow_streams();
-        }
+        self.follow_streams();
         before.take_if(|_| Arc::as_ptr(&self.version) != version);
         let on = match on.strip_prefix("timer.") {
             Some(timer) => self.version.timer(timer)?,
@@ -213,7 +214,7 @@ impl Rules {
     }
 
     pub(crate) fn end(&mut self) {
-        self.current = None;
+        (self.current, self.has_rolled) = (None, false);
     }
 
     pub(crate) fn current(&mut self) -> Result<&mut Context> {
@@ -267,6 +268,7 @@ impl Rules {
             None => {
                 let context = own_context(&mut self.current, &self.callers)?;
                 self.callers.finish();
+                self.has_rolled = true;
                 let request = self.reader.evaluator()?.request(context, table, count)?;
                 self.callers
                     .current

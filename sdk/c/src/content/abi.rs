@@ -2,17 +2,15 @@
 
 use std::ffi::c_void;
 use std::ptr::null;
-use std::sync::Arc;
 
-use cairn_sdk::Version;
 use cairn_sdk::content::{Cell, Column, File, Kind, List, Row};
 
 use crate::abi::cairn_text;
 
 /// The data tables, plain files, and text and list parameters of one version. Obtained from
 /// `cairn_pin`, released by `cairn_unpin`. It is immutable, so any number of threads may read it.
-// A pointer to this is a pointer into an `Arc`, whose count tells the handle whether the game has a pin.
-pub struct cairn_content(pub(crate) Arc<Version>);
+// A pointer to this is a pointer into an `Arc<Version>`.
+pub struct cairn_content(());
 
 /// The type of a cell.
 #[repr(C)]

@@ -17,8 +17,8 @@ use crate::{args, cairn_rules};
 /// # Safety
 /// `content` is null, or comes from `cairn_pin` and stays pinned for `'a`.
 unsafe fn version<'a>(content: *const cairn_content) -> Result<&'a Version> {
-    // SAFETY: `cairn_pin` created the pointer from an `Arc`.
-    let version = unsafe { content.as_ref() }.map(|content| &*content.0);
+    // SAFETY: `cairn_pin` created the pointer from an `Arc<Version>`.
+    let version = unsafe { content.cast::<Version>().as_ref() };
     version.ok_or_else(|| Failure::refused("the content is null: call cairn_pin"))
 }
 
@@ -49,9 +49,9 @@ pub unsafe extern "C" fn cairn_pin(
         // SAFETY: The output pointer is writable.
         unsafe { content.write(null()) };
         // SAFETY: The handle is open or null.
-        let pinned = unsafe { handle(rules) }?.pin();
+        let version = unsafe { handle(rules) }?.pin();
         // SAFETY: The output pointer is writable.
-        unsafe { content.write(Arc::into_raw(pinned)) };
+        unsafe { content.write(Arc::into_raw(version).cast()) };
         Ok(())
     })
 }
@@ -62,7 +62,7 @@ pub unsafe extern "C" fn cairn_unpin(content: *const cairn_content) {
     call(|| {
         if !content.is_null() {
             // SAFETY: The pointer comes from `Arc::into_raw` in `cairn_pin`, and is released only once.
-            drop(unsafe { Arc::from_raw(content) });
+            drop(unsafe { Arc::from_raw(content.cast::<Version>()) });
         }
         Ok(())
     });
@@ -134,7 +134,7 @@ pub unsafe extern "C" fn cairn_content_file_at(
     file: *mut cairn_file,
 ) -> bool {
     // SAFETY: The game passes pinned content, or null, which has no files.
-    let version = unsafe { content.as_ref() }.map(|content| &content.0);
+    let version = unsafe { content.cast::<Version>().as_ref() };
     let Some(found) = version.and_then(|version| version.content().file_at(position)) else {
         return false;
     };

@@ -1,20 +1,22 @@
 //! A service whose open requests are all long-lived follows changes, but never within an evaluation.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
-use std::ptr::{null, null_mut, with_exposed_provenance_mut};
+use std::ptr::{null, null_mut};
 
-use cairn_c::abi::cairn_answer;
 use cairn_c::abi::cairn_status::CAIRN_OK;
+use cairn_c::abi::{cairn_answer, cairn_version};
 use cairn_c::{
-    cairn_begin, cairn_decide, cairn_param, cairn_pin, cairn_request, cairn_request_begin,
-    cairn_request_end, cairn_request_long_lived, cairn_serve_requests, cairn_unpin,
+    cairn_begin, cairn_decide, cairn_end, cairn_live, cairn_param, cairn_pin, cairn_request,
+    cairn_request_begin, cairn_request_end, cairn_request_long_lived, cairn_roll_begun,
+    cairn_serve_requests, cairn_unpin,
 };
 use cairn_harness::blocking::until;
-use cairn_sdk::live::{generation_path, word};
+use cairn_sdk::live::{LiveRecord, generation_path, record_path, word};
 use cairn_sdk::{Kills, kills};
 
-use crate::calls::Rules;
+use crate::calls::{Rules, text};
 
 const CHANNEL: &str = "cases/dev";
 const NOW_MS: i64 = 1_795_208_399_999;
@@ -35,11 +37,28 @@ impl Rules {
 
     /// Disables the rule `greeting`, as the agent does.
     fn kill(&self) {
+        self.set_kills(&["greeting".to_owned()], 1);
+    }
+
+    fn set_kills(&self, rules: &[String], changes: u64) {
         let path = kills::kills_path(self.1.path(), CHANNEL);
-        fs::write(&path, kills::encode(CHANNEL, &Kills::new(["greeting".to_owned()]))).unwrap();
+        fs::write(&path, kills::encode(CHANNEL, &Kills::new(rules.iter().cloned()))).unwrap();
         fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
+        self.set_word(word(1, changes));
+    }
+
+    fn set_word(&self, word: u64) {
         let file = File::options().write(true).open(generation_path(self.1.path(), CHANNEL));
-        file.unwrap().write_all_at(&word(1, 1).to_le_bytes(), 0).unwrap();
+        file.unwrap().write_all_at(&word.to_le_bytes(), 0).unwrap();
+    }
+
+    fn live(&self) -> cairn_version {
+        let mut version = std::mem::MaybeUninit::uninit();
+        // SAFETY: An open handle, and a writable output pointer, which is set on success.
+        unsafe {
+            assert_eq!(cairn_live(self.0, version.as_mut_ptr()), CAIRN_OK);
+            version.assume_init()
+        }
     }
 
     fn begin(&self) {
@@ -60,6 +79,15 @@ impl Rules {
         unsafe {
             assert_eq!(cairn_decide(self.0, null(), 0, answer.as_mut_ptr()), CAIRN_OK);
             answer.assume_init().off_count > 0
+        }
+    }
+
+    /// The first evaluation could start to load the kill switch, and the second could take it.
+    fn assert_held(&self) {
+        for _ in 0..2 {
+            self.begin();
+            assert!(!self.is_killed());
+            await_loading();
         }
     }
 
@@ -115,42 +143,73 @@ fn nothing_changes_beside_an_ordinary_request_or_a_game_loop() {
 }
 
 #[test]
-fn pinned_content_keeps_its_version_until_it_is_released() {
+fn content_that_was_pinned_keeps_its_version_until_a_change_is_reported() {
     let rules = Rules::open();
     let ((stream, _), mut content) = (rules.request(true), null());
     // SAFETY: An open handle, and a writable output pointer.
-    assert_eq!(unsafe { cairn_pin(rules.0, &raw mut content) }, CAIRN_OK);
-    rules.kill();
-    for _ in 0..2 {
-        rules.begin();
-        assert!(!rules.is_killed());
-        await_loading();
+    unsafe {
+        assert_eq!(cairn_pin(rules.0, &raw mut content), CAIRN_OK);
+        cairn_unpin(content);
     }
-    // SAFETY: The content is pinned.
-    unsafe { cairn_unpin(content) };
+    rules.kill();
+    rules.assert_held();
+    until(|| {
+        let (request, is_changed) = rules.request(false);
+        // SAFETY: The request is open.
+        unsafe { cairn_request_end(request, true) };
+        is_changed
+    });
+    rules.set_kills(&[], 2);
+    until(|| {
+        rules.begin();
+        !rules.is_killed()
+    });
+    // SAFETY: The request is open.
+    unsafe { cairn_request_end(stream, true) };
+}
+
+#[test]
+fn a_game_that_rolls_for_its_context_keeps_its_version_until_it_ends_that() {
+    let rules = Rules::open();
+    let (stream, _) = rules.request(true);
+    rules.begin();
+    let mut answer = std::mem::MaybeUninit::<cairn_answer>::uninit();
+    // SAFETY: An open handle, a NUL-terminated string, and a writable output pointer.
+    let status =
+        unsafe { cairn_roll_begun(rules.0, c"gems".as_ptr(), 1, null(), 0, answer.as_mut_ptr()) };
+    assert_eq!(status, CAIRN_OK);
+    rules.kill();
+    rules.assert_held();
+    // SAFETY: The handle is open.
+    assert_eq!(unsafe { cairn_end(rules.0) }, CAIRN_OK);
     rules.await_kill();
     // SAFETY: The request is open.
     unsafe { cairn_request_end(stream, true) };
 }
 
 #[test]
-fn an_evaluation_that_is_repeated_on_another_thread_keeps_its_version() {
+fn the_texts_of_earlier_versions_stay_until_a_change_is_reported() {
     let rules = Rules::open();
     let (stream, _) = rules.request(true);
-    rules.begin();
-    rules.kill();
-    let handle = rules.0.expose_provenance();
-    for _ in 0..2 {
-        // SAFETY: The handle outlives the thread, and the string is NUL-terminated.
-        let repeat = move || unsafe {
-            cairn_begin(with_exposed_provenance_mut(handle), c"login".as_ptr(), NOW_MS, 2, 14)
-        };
-        assert_eq!(std::thread::spawn(repeat).join().unwrap(), CAIRN_OK);
-        await_loading();
+    let path = record_path(rules.1.path(), CHANNEL);
+    let first = LiveRecord::decode(&fs::read(&path).unwrap()).unwrap();
+    let mut numbers = Vec::new();
+    for generation in 2..22 {
+        let version = format!("1.0.{generation}");
+        let record = LiveRecord { generation, version: version.clone(), ..first.clone() };
+        let next = path.with_extension("next");
+        fs::write(&next, record.encode()).unwrap();
+        fs::set_permissions(&next, Permissions::from_mode(0o600)).unwrap();
+        fs::rename(next, &path).unwrap();
+        rules.set_word(word(generation, 0));
+        until(|| rules.live().generation == generation);
+        numbers.push((rules.live().version, version));
     }
-    rules.begin();
-    assert!(!rules.is_killed());
-    rules.await_kill();
+    let addresses = BTreeSet::from_iter(numbers.iter().map(|(number, _)| number.data));
+    assert_eq!(addresses.len(), numbers.len());
+    for (number, expected) in numbers {
+        assert_eq!(text(number), expected);
+    }
     // SAFETY: The request is open.
     unsafe { cairn_request_end(stream, true) };
 }

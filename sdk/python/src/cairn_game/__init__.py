@@ -539,6 +539,7 @@ class Rules:
     ) -> None:
         library = _native.library
         now = _time.time_ns() // 1_000_000 if now_ms is None else now_ms
+        self._discard_context(handle)
         self._has_context = True
         _check(library.cairn_begin(handle, on.encode(), now, seed, player_id(player)))
         for name, value in fields.items():
