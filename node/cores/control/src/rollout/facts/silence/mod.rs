@@ -358,7 +358,6 @@ mod tests {
         assert!(!is_excused(155, 140));
         // This node has restarted, restores a loss, and is found by the running members.
         assert!(!is_excused(100, 102));
-        // Every controller has restarted during the partition.
-        assert!(is_excused(100, 118));
+        assert!(!is_excused(100, 118));
     }
 }

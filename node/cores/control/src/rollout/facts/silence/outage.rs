@@ -17,7 +17,7 @@ use cairn_gossip::{NodeId, Time};
 use crate::fleet::Member;
 use crate::rollout::facts::view::View;
 use crate::timing::{
-    DETECTION_MAX, DETECTION_TIME, JOIN_TIME, PEER_WAIT, REJOIN_MAX, SUSPENSION_MIN,
+    DETECTION_MAX, DETECTION_TIME, FLEET_WAIT, JOIN_TIME, REJOIN_MAX, SUSPENSION_MIN,
 };
 
 /// A member's boot, and the time at which that was declared down.
@@ -75,9 +75,8 @@ impl Outage {
     /// If every pod has ended in a partition, only their [replacements](LateJoins) show it. After a short one, they
     /// join before the pods are declared down.
     pub(super) fn detect_late_joins(&mut self, step: u8, has_silent_canary: bool, view: &View<'_>) {
-        // A restarted node meets every member at once through a peer. If they join later, they have been without a
-        // controller, and nobody may have seen a sidecar stop.
-        let is_joining = view.since_start > PEER_WAIT + JOIN_TIME * 2
+        // For a node that has just started, every member joins late.
+        let is_joining = view.since_start > FLEET_WAIT + JOIN_TIME
             && view.fleet.live().any(|member| has_run_unseen(member, view.now));
         let Some(until) = self.late_joins.observe(is_joining, view.now) else { return };
         // The step's one excuse is not spent while there is nothing to excuse.
