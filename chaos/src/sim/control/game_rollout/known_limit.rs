@@ -15,6 +15,8 @@ pub(super) const EMPTY_POD_LOST: &str =
     "known limit: a canary pod vanished before its game started";
 /// With no host on the baseline, an outage looks like a crash loop.
 pub(super) const OUTAGE_IN_LAST_STEP: &str = "known limit: an outage in the last step";
+/// With no host on the baseline, the pods that a deploy ends one by one look like matches that the version crashes.
+pub(super) const DEPLOY_IN_LAST_STEP: &str = "known limit: a deploy of pods in the last step";
 /// With no finished match on the baseline, an exit with 0 looks like a caught error.
 pub(super) const UNCLOSED_WITHOUT_BASELINE: &str =
     "known limit: matches exited with 0, and the baseline had finished hardly any";

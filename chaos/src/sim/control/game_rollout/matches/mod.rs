@@ -122,6 +122,10 @@ impl Matches {
             (None, Some(Incident::Outage)) if self.row.is_young() && has_crashed => {
                 Some(known_limit::OUTAGE_IN_LAST_STEP)
             }
+            (None, Some(Incident::Deploy | Incident::RollingDeploy)) if self.row.is_young() => {
+                let is_pod_loop = has_crashed && reason.contains("successive pods");
+                is_pod_loop.then_some(known_limit::DEPLOY_IN_LAST_STEP)
+            }
             (None, Some(Incident::Drain)) if !self.has_drained_game && is_lost => {
                 Some(known_limit::EMPTY_POD_LOST)
             }

@@ -154,11 +154,11 @@ impl Program {
         self.attempt.clean.max(self.attempt.crashed) > self.servers
     }
 
-    /// Returns whether runs on the version make orderly exits, ten for each crash that one deploy does not explain.
-    /// That ratio is a guess.
+    /// Returns whether runs on the version make orderly exits, ten for each crash. That ratio is a guess. It
+    /// allows for no deploy: in so few runs, a rolling one looks like a version that crashes some matches.
     pub(super) fn rarely_crashes(&self) -> bool {
         let Counts { crashed, exits, .. } = self.record.counts;
-        exits.orderly >= crashed.saturating_sub(self.servers).saturating_mul(10).max(MATCHES_MIN)
+        exits.orderly >= crashed.saturating_mul(10).max(MATCHES_MIN)
     }
 
     /// Returns the symptom that fails the step.
@@ -256,6 +256,21 @@ impl Program {
             }
             _ => (longest_exit_ms >= PLAYED_MS_MIN && (longest_ms < bake_ms || keeps_exiting))
                 .then(|| format!("{name} has exited with 0, unlike on the baseline: waiting for a replacement to stay up")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn crashes_are_rare_only_among_ten_times_as_many_orderly_exits_however_many_servers_run() {
+        for (crashed, orderly, expected) in [(0, 2, false), (4, 17, false), (3, 30, true)] {
+            let mut program = Program { servers: 6, ..Program::default() };
+            program.record.counts.crashed = crashed;
+            program.record.counts.exits.orderly = orderly;
+            assert_eq!(program.rarely_crashes(), expected, "{crashed} beside {orderly}");
         }
     }
 }
