@@ -107,7 +107,11 @@ fn without_details(new: &Report, old: &Report) -> Option<Report> {
         part.lengths = known.map(|known| known.lengths).unwrap_or_default();
         part.requests = known.map(|known| known.requests).unwrap_or_default();
         part.services = known.map(|known| known.services.clone()).unwrap_or_default();
-        part.uptimes = known.map(|known| known.uptimes.clone()).unwrap_or_default();
+        // Uptimes are on the node's version. Those on the baseline would pass for a new canary's.
+        let version = |report: &Report| report.channel(&part.channel)?.active_digest;
+        if version(old) == version(new) {
+            part.uptimes = known.map(|known| known.uptimes.clone()).unwrap_or_default();
+        }
         part.measured.confirmed.retain(|nonce| confirmed.contains(nonce));
     }
     Some(record)
@@ -124,7 +128,9 @@ impl Participation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cairn_games::Servers;
+    use crate::report::ChannelReport;
+    use cairn_games::{Servers, Uptimes};
+    use cairn_merkle::Digest;
 
     const INTERVAL: Option<Duration> = Some(Duration::from_secs(1));
 
@@ -173,6 +179,28 @@ mod tests {
             |until| move |at| report(1, 0, 0, &[9][..usize::from((3..until).contains(&at))]);
         assert_eq!(changes(INTERVAL, asked(5)), [0]);
         assert_eq!(changes(INTERVAL, asked(20)), [0, 5]);
+    }
+
+    #[test]
+    fn the_record_of_a_new_canary_lacks_its_uptimes_on_the_baseline() {
+        let serving = |version: u8, seconds| {
+            let mut report = report(version.into(), 0, 0, &[]);
+            report.channels.push(ChannelReport {
+                channel: "h/p".to_owned(),
+                generation: version.into(),
+                active_generation: version.into(),
+                active_digest: Some(Digest([version; 32])),
+                rejected: None,
+            });
+            let servers = [("zone".to_owned(), Duration::from_secs(seconds))];
+            report.rollouts[0].uptimes = Uptimes::of(&servers, Duration::from_secs(24));
+            report
+        };
+        let mut record = Record::default();
+        record.update(&serving(1, 30), None, Time::ZERO);
+        record.update(&serving(2, 0), INTERVAL, Time::ZERO);
+        assert_eq!(record.report(), &serving(2, 0));
+        assert!(!record.update(&serving(2, 30), INTERVAL, Time::ZERO));
     }
 
     #[test]
