@@ -249,11 +249,18 @@ impl Reporter {
             batches.extend(meter.collect());
             is_used
         });
+        let digest = self.state.game.digest;
+        let is_outdated = self.loaded.as_ref().is_some_and(|loaded| loaded.version != digest);
+        // A pin keeps its version on purpose, and shares its meter.
+        let is_used = self.pins.is_empty() && batches.iter().any(|batch| batch.digest == digest);
         self.pins.retain(|(_, token)| Arc::strong_count(token) > 1);
         if self.is_counting {
             let frames = self.progress.take();
             #[expect(clippy::disallowed_methods, reason = "a request is overdue in real time")]
-            let taken = self.progress.with_requests(|all| all.take(frames, Instant::now()));
+            let taken = self.progress.with_requests(|all| {
+                all.note_version(is_outdated, is_used);
+                all.take(frames, Instant::now())
+            });
             let (count, requests) = taken.unwrap_or((frames, Default::default()));
             let mut last = batches.pop().unwrap_or_default();
             last.counts.extend(requests.counts());

@@ -16,6 +16,9 @@ use crate::report::{Activity, RequestCounters as Counters};
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time without progress after which an agent takes a game for hung.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// The number of reports in which a stream may still use a version that a loaded one replaces. The first counts the
+/// uses before the load, and the second those that were under way.
+const OUTDATED_REPORTS_MAX: u8 = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Service {
@@ -42,6 +45,10 @@ pub(crate) struct Requests {
     pub(crate) counts: Counters,
     /// Whether one has ended in time since then.
     has_progressed: bool,
+    /// The number of consecutive reports with only streams open, and a version that a loaded one replaces.
+    outdated_reports: u8,
+    /// Whether those streams have kept using that version. The service is then not idle, so the agent finds it stuck.
+    is_lagging: bool,
 }
 
 impl Requests {
@@ -60,6 +67,16 @@ impl Requests {
         self.service.is_some_and(|service| !service.has_frames)
             && !self.open.is_empty()
             && self.open.values().all(|open| open.is_long_lived)
+    }
+
+    /// Records, once per report, whether a loaded version waits for the game, and whether the game has used its own.
+    pub(crate) fn note_version(&mut self, is_outdated: bool, is_used: bool) {
+        if is_outdated && self.has_only_streams() {
+            self.outdated_reports = self.outdated_reports.saturating_add(1);
+            self.is_lagging |= is_used && self.outdated_reports > OUTDATED_REPORTS_MAX;
+        } else {
+            (self.outdated_reports, self.is_lagging) = (0, false);
+        }
     }
 
     fn begin(&mut self, now: Instant) -> u64 {
@@ -108,7 +125,7 @@ impl Requests {
                 _ if frames > Activity::Idle as u32 => frames,
                 _ if is_stalling && !has_progressed => Activity::Quiet as u32,
                 _ if has_frames => frames,
-                _ if has_progressed => Activity::Active as u32,
+                _ if has_progressed || self.is_lagging => Activity::Active as u32,
                 _ => Activity::Idle as u32,
             };
         }
@@ -223,6 +240,34 @@ mod tests {
         all.clear();
         all.end(inherited, true, None, at(92));
         check(&mut all, 93, Active, Active, [0; 3]);
+    }
+
+    #[test]
+    fn streams_are_active_from_a_late_use_of_an_outdated_version_until_it_is_replaced() {
+        let (mut all, now) = (Requests::default(), Instant::now());
+        all.service();
+        let stream = all.begin(now);
+        all.open.get_mut(&stream).unwrap().is_long_lived = true;
+        let report = |all: &mut Requests, is_outdated, is_used| {
+            all.note_version(is_outdated, is_used);
+            Activity::from_code(all.take(Quiet as u32, now).0).unwrap()
+        };
+        for (is_outdated, is_used, expected) in [
+            (false, true, Idle),
+            (true, true, Idle),
+            (true, true, Idle),
+            (true, false, Idle),
+            (true, true, Active),
+            (true, false, Active),
+            (false, true, Idle),
+            (true, true, Idle),
+            (true, true, Idle),
+            (true, true, Active),
+        ] {
+            assert_eq!(report(&mut all, is_outdated, is_used), expected);
+        }
+        all.end(stream, true, None, now);
+        assert_eq!([(); 2].map(|()| report(&mut all, true, true)), [Active, Idle]);
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! The agent's handling of game reports, including malformed reports.
 
+use std::cell::RefCell;
+
 use anyhow::{Result, ensure};
 use cairn_harness::{http, slot};
 use cairn_sdk::report::{self, Batch, Count, Report, socket_path};
@@ -46,6 +48,35 @@ async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<
     gauge("cairn_games_stuck").await?;
     drop(game);
     gauge("cairn_games{").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_that_uses_a_replaced_version_is_stuck_and_a_quiet_one_is_not() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    cluster.cli(0)?.ok("status --check --strict").await?;
+    let mut games = [Game::connect(&cluster, 0)?, Game::connect(&cluster, 1)?];
+    let _streams = games.each_mut().map(|game| {
+        let mut stream = game.0.request();
+        stream.set_long_lived();
+        game.play(0..1);
+        stream
+    });
+    publish(&cluster, "2.0.0", &[]).await?;
+    cluster.release(PROD, "2.0.0").await?;
+
+    let [_quiet, busy] = games;
+    let busy = RefCell::new(busy);
+    eventually(async || {
+        busy.borrow_mut().play(0..1);
+        let status = cluster.cli(0)?.exits(3, "status --check --strict").await?;
+        assert_contains(&status, &["node-1", "a game is stuck on version 1.0.0"])
+    })
+    .await?;
+    ensure!(cluster.metric(0, "cairn_games_stuck").await? == 0.0);
+    let mut busy = busy.into_inner();
+    busy.await_version("2.0.0").await?;
+    eventually(async || cluster.cli(0)?.ok("status --check --strict").await.map(drop)).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
