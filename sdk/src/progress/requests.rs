@@ -121,11 +121,13 @@ impl Requests {
                 is_stalling |= age + SILENCE_MAX >= timeout;
             }
             let has_progressed = std::mem::take(&mut self.has_progressed);
+            // A game that has declared itself idle is never stuck.
+            let is_lagging = self.is_lagging && frames != Activity::Idle as u32;
             activity = match frames {
                 _ if frames > Activity::Idle as u32 => frames,
                 _ if is_stalling && !has_progressed => Activity::Quiet as u32,
                 _ if has_frames => frames,
-                _ if has_progressed || self.is_lagging => Activity::Active as u32,
+                _ if has_progressed || is_lagging => Activity::Active as u32,
                 _ => Activity::Idle as u32,
             };
         }
@@ -266,6 +268,7 @@ mod tests {
         ] {
             assert_eq!(report(&mut all, is_outdated, is_used), expected);
         }
+        assert_eq!(all.take(Idle as u32, now).0, Idle as u32);
         all.end(stream, true, None, now);
         assert_eq!([(); 2].map(|()| report(&mut all, true, true)), [Active, Idle]);
     }
