@@ -344,15 +344,19 @@ impl Monitor {
         if !is_probed && self.job_limit(name).is_some_and(|limit| *age < limit) {
             return None;
         }
-        let up = self.slots.iter().filter(|slot| slot.server.is_running() || slot.server.is_probed);
+        // Runs that end together, as in a deploy, ran side by side. Neither has replaced the other.
+        let has_ended_now = !server.is_running() && server.age > now.since(self.observed_at);
+        let has_ended_too = |slot: &Slot| {
+            has_ended_now && slot.status == Status::Missing && slot.vacancy(now).is_zero()
+        };
+        let up = self.slots.iter().filter(|slot| {
+            slot.server.is_running() || slot.server.is_probed || has_ended_too(slot)
+        });
         let is_steady = *age >= STEADY_MIN;
         let is_server = up.map(|slot| slot.server.age).max().is_none_or(|eldest| {
             let limit = if is_new_step { Duration::from_millis(START_MS) } else { SHORT_MAX };
             *is_probed || *age >= limit || (is_steady && *age * 2 >= eldest)
         });
-        // Runs that end together, as in a deploy, have not replaced one another.
-        let has_ended_now = !server.is_running() && server.age > now.since(self.observed_at);
-        let may_follow = |slot: &Slot| !(has_ended_now && slot.vacancy(now).is_zero());
         let vacancy = |status, fits: &dyn Fn(&Slot) -> bool| {
             let vacant = self.slots.iter().enumerate().rev().filter(|(_, slot)| {
                 slot.status == status && !slot.server.is_probed && !is_probed && fits(slot)
@@ -368,13 +372,13 @@ impl Monitor {
         // A job that hangs grows as old as a server, and one that fails may outlast its usual runs.
         let needed = self.job_limit(name).map(|limit| limit.max(Duration::from_millis(START_MS)));
         let may_rename = is_server && server.worked_for() >= needed.unwrap_or_default();
-        let found = vacancy(Status::Missing, &|one| is_own(one) && may_follow(one))
+        let found = vacancy(Status::Missing, &|one| is_own(one) && !has_ended_too(one))
             .or_else(|| {
                 vacancy(Status::Free, &|one| {
                     is_own(one) && (is_steady || is_server || is_next(one))
                 })
             })
-            .or_else(|| vacancy(Status::Missing, &|one| may_rename && may_follow(one)));
+            .or_else(|| vacancy(Status::Missing, &|one| may_rename && !has_ended_too(one)));
         found.or_else(|| {
             (is_server && has_room).then(|| {
                 let mut slot = Slot::new(!is_new_step, now);

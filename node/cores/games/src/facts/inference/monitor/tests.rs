@@ -160,15 +160,28 @@ fn a_crash_loop_is_reported_until_it_ends_and_is_no_part_of_the_baseline() {
 
 #[test]
 fn runs_that_end_together_are_no_streak_but_successive_ones_between_two_snapshots_are() {
-    for (overlap, expected) in [(2, 0), (0, 2)] {
+    for (overlap, expected) in [(2, (0, 1)), (0, (2, 3))] {
         let mut node = Node::with(&["match"]);
         node.serve(NEW);
         (0..2).for_each(|_| _ = node.start("match"));
         node.run(overlap);
         (0..3).for_each(|id| node.end(id, ServerState::Ended));
         node.run(1);
-        assert_eq!((node.streak(), node.monitor.history.of(NEW).exits), (expected, 3));
+        assert_eq!((node.streak(), node.monitor.history.of(NEW).exits), expected);
     }
+}
+
+#[test]
+fn short_processes_that_end_with_their_server_are_not_awaited() {
+    let mut node = Node::with(&["game"]);
+    node.serve(NEW);
+    (0..3).for_each(|_| _ = node.start("game"));
+    node.run(3);
+    (0..4).for_each(|id| node.end(id, ServerState::Ended));
+    node.run(1);
+    node.start("game");
+    node.run(32);
+    assert_eq!((node.holds(), node.troubles()), (vec![], vec![]));
 }
 
 #[test]
