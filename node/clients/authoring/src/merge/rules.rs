@@ -238,10 +238,15 @@ fn merge_statement(
         .concat())
 }
 
-/// Merges edits of different lines of one value, such as a long list, as Git does.
-fn by_line([base, ours, theirs]: [&str; 3]) -> Option<String> {
+/// Merges edits of different lines of one value, such as a long list, as Git does. If a line repeats, an edit
+/// can look like an insertion and a deletion, and the merge would move the items between them.
+fn by_line(texts @ [base, ours, theirs]: [&str; 3]) -> Option<String> {
+    let is_distinct = |text: &str| {
+        let mut seen = BTreeSet::new();
+        text.lines().map(str::trim).all(|line| line.is_empty() || seen.insert(line))
+    };
     let merge = TextMerge::from_lines(base, ours, theirs);
-    (!merge.is_conflicted()).then(|| merge.to_string())
+    (texts.into_iter().all(is_distinct) && !merge.is_conflicted()).then(|| merge.to_string())
 }
 
 /// Merges the text around statements, in which only comments matter.
@@ -386,6 +391,18 @@ param "gold" {
         };
         assert_eq!(check(file("", last)), (file(first, last), Vec::new()));
         assert_eq!(check(file(last, "")).1, ["audience a players"]);
+    }
+
+    #[test]
+    fn a_value_with_repeated_lines_is_a_choice() {
+        let texts = [(10, 0), (10, 5), (0, 0)].map(|(second, seventh)| {
+            let items = [0, second, 0, 0, 0, 0, seventh, 0, 5].map(|item| format!("    {item},\n"));
+            format!("param \"curve\" {{\n  default = [\n{}  ]\n}}\n", items.concat())
+        });
+        let result = merged(true, |resolver| rules(texts.each_ref().map(String::as_str), resolver));
+        let (text, choices) = result.unwrap();
+        assert_eq!(choices, ["param curve default"]);
+        assert!(texts[1..].contains(&text), "{text}");
     }
 
     #[test]
