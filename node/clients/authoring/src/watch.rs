@@ -11,6 +11,8 @@
 //! Imports, table sources, plain files and schemas may lie beside the directory, or not exist yet, and may be large.
 //! Their metadata is therefore polled, and compared again on every notification.
 
+#[cfg(unix)]
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -18,7 +20,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant, SystemTime};
 
 use cairn_merkle::Digest;
-use cairn_ruleset::lang::Source;
+use cairn_ruleset::lang::{self, Source};
 use cairn_sources::{Overlooked, Snapshot, SourcesError};
 use cairn_types::failure::Failure;
 use notify::event::{AccessKind, AccessMode, EventKind, ModifyKind};
@@ -43,8 +45,8 @@ const POLL_INTERVAL_FACTOR: u32 = 20;
 /// A function that reads a folder's sources.
 pub type Read = fn(&Path) -> Result<Vec<Source>, SourcesError>;
 
-/// A file's time of modification, its length, and its device and inode.
-type Stamp = (SystemTime, u64, (u64, u64));
+/// A file's time of modification, its inode's change time, its length, and its device and inode.
+type Stamp = (SystemTime, (i64, i64), u64, (u64, u64));
 
 pub struct Watch {
     path: PathBuf,
@@ -199,18 +201,21 @@ impl Watch {
         current.iter().any(|one| !before.contains(one)).then_some(current)
     }
 
-    /// Polls the imported files. A new one has no stamp yet, so an edit since its read is not missed.
+    /// Polls the imported files, also the missing ones. A new one has no stamp yet, so an edit since its read is not missed.
     fn watch_imports(&mut self, sources: &[Source]) {
         let Ok(base) = cairn_sources::base(&self.path) else { return };
-        let external = sources.iter().filter(|source| source.name.starts_with("../"));
-        self.imports =
-            external.map(|source| cairn_sources::import_path(&base, &source.name)).collect();
+        let names = sources.iter().flat_map(lang::imports).filter(|name| name.starts_with("../"));
+        self.imports = names.map(|name| cairn_sources::import_path(&base, &name)).collect();
     }
 
     fn stamp_imports(&self) -> Vec<Option<Stamp>> {
         let stamp = |path: &PathBuf| {
             let metadata = path.metadata().ok()?;
-            Some((metadata.modified().ok()?, metadata.len(), identity(path)?))
+            let changed = cfg_select! {
+                unix => { (MetadataExt::ctime(&metadata), MetadataExt::ctime_nsec(&metadata)) }
+                _ => { (0, 0) }
+            };
+            Some((metadata.modified().ok()?, changed, metadata.len(), identity(path)?))
         };
         self.imports.iter().map(stamp).collect()
     }
@@ -317,9 +322,13 @@ mod tests {
         assert_eq!(text(&mut watch).await, "two");
         std::fs::remove_dir_all(&shared).unwrap();
         assert!(!text(&mut watch).await.contains("two"));
+        // Lets it poll while the file is missing.
+        assert!(tokio::time::timeout(POLL_PERIOD * 2, watch.next()).await.is_err());
         std::fs::create_dir(&shared).unwrap();
-        for edit in ["three", "four"] {
-            std::fs::write(shared.join("z.rules.hcl"), edit).unwrap();
+        for edit in ["three", "seven"] {
+            let mut file = std::fs::File::create(shared.join("z.rules.hcl")).unwrap();
+            std::io::Write::write_all(&mut file, edit.as_bytes()).unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
             assert_eq!(text(&mut watch).await, edit);
         }
     }
