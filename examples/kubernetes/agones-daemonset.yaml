@@ -22,7 +22,7 @@ spec:
           initContainers:
             # Remove this container if the game can start without rules.
             - name: wait-for-rules
-              image: registry.example/cairn:0.11.0
+              image: registry.example/cairn:0.12.0
               args: [wait, --games=/run/cairn/games, --channel=treasure_hunt/prod]
               securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
               volumeMounts:

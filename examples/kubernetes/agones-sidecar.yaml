@@ -21,7 +21,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           initContainers:
             - name: cairn-agent
-              image: registry.example/cairn:0.11.0
+              image: registry.example/cairn:0.12.0
               restartPolicy: Always
               env:
                 - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

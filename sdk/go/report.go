@@ -14,7 +14,7 @@ import (
 )
 
 // sdk is this package's name in `cairn status`.
-const sdk = "go 0.11.0"
+const sdk = "go 0.12.0"
 
 // programRunesMax is the length to which the agent truncates a program's name.
 const programRunesMax = 64

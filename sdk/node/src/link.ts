@@ -11,7 +11,7 @@ import { type About, Version } from "./version.js";
 
 const PROTOCOL = "cairn/1";
 /** This package's name in `cairn status`. */
-const SDK = "node 0.11.0";
+const SDK = "node 0.12.0";
 /** Groups the connections of this process. */
 const PROCESS = randomBytes(8).toString("hex");
 /** As a zone or shard, stands for the agent's. */

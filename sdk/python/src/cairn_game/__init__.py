@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from types import TracebackType
     from uuid import UUID
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
 __all__ = [
     "HOST",
     "Agent",
