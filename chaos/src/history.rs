@@ -251,7 +251,3 @@ impl History {
             .collect()
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{CursorMode as Keeping, Observation as Happened};

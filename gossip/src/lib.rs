@@ -111,11 +111,3 @@ pub use wire::frame::{Body, Frame, FrameError, Hello};
 pub use wire::join_state::{JoinState, LogState};
 pub use wire::log_limits::LogLimits;
 pub use wire::{changes, frame, part, tree};
-
-// Former names.
-#[doc(hidden)]
-pub use self::{
-    DelegationProof as Mandate, DuplicateIdentity as Copied, Incarnation as Life,
-    Incarnations as Lives, NoticeInfo as Noted, PositionIndex as Places, RolloutStrategy as Pace,
-    Selector as Who, StoredBundle as HeldBundle, incarnations as lives,
-};

@@ -22,14 +22,9 @@
 use cairn_features as _;
 
 pub mod cli;
-#[cfg(unix)]
-mod moved;
 pub mod operating;
 #[cfg(unix)]
 pub mod serving;
 
 pub use cairn_authoring as authoring;
 pub use cairn_cli::{flags, output, signal};
-#[cfg(unix)]
-#[doc(hidden)]
-pub use moved::*;

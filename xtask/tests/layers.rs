@@ -131,7 +131,7 @@ fn only_the_serving_commands_use_the_agent() {
             path.strip_prefix(&source).unwrap().iter().next().unwrap().display().to_string()
         })
         .collect();
-    assert_eq!(Vec::from_iter(modules), ["cli", "moved.rs", "serving"]);
+    assert_eq!(Vec::from_iter(modules), ["cli", "serving"]);
 }
 
 #[test]

@@ -104,9 +104,3 @@ pub fn check_control(timeline: &Timeline) -> Vec<Violation> {
     c10_rollback_direction::check(timeline, &mut found);
     found
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{
-    c7_fleet_isolation as c7_fleets_apart, c10_rollback_direction as c10_back_means_back,
-};

@@ -265,7 +265,3 @@ pub fn run_with_defect(seed: u64, defect: &SeededDefect, config: &SimConfig) -> 
     report.violations.retain(|violation| defect.violates.contains(&violation.invariant));
     report
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{Detection as Shows, InjectedFault as Strike, SeededDefect as Planted};

@@ -195,7 +195,3 @@ impl Timeline {
                     && self.is_network_steady(before(from, DETECTION_LATENCY), to)))
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{ContentLoss as Gone, RolloutResult as Verdict};

@@ -182,10 +182,6 @@ impl Incarnations {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::Incarnations as Lives;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -463,7 +463,3 @@ pub enum Output {
     /// Traces the outcome of a difference from a peer's records.
     Repair(Box<crate::Repair>),
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::DuplicateIdentity as Copied;

@@ -105,7 +105,3 @@ impl Recovered {
         }
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::StoredBundle as HeldBundle;

@@ -89,7 +89,3 @@ pub struct NoticeInfo {
     pub order: u64,
     pub epoch: Option<Epoch>,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::NoticeInfo as Noted;

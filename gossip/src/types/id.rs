@@ -207,10 +207,6 @@ fn hex16(text: &str) -> Option<[u8; 16]> {
     Some(bytes)
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::Incarnation as Life;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -176,10 +176,6 @@ fn checksum(status: &NodeStatus) -> [u8; 4] {
     [a, b, c, d]
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::StatusUpdates as Sayings;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -291,10 +291,6 @@ fn wants_json(arguments: &[OsString]) -> bool {
         || arguments.iter().any(|argument| argument == "-ojson" || argument == "--output=json")
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::{scope_args as place, state_args as given};
-
 #[cfg(test)]
 mod tests {
     use super::*;

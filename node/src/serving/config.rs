@@ -132,7 +132,3 @@ fn table(settings: &Settings) -> String {
         .collect();
     output::table(&["SETTING", "VALUE", "FROM"], &rows)
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::ParseError as Refused;

@@ -185,10 +185,6 @@ pub fn write_ready<T: Serialize>(path: &Path, ready: &T) -> std::io::Result<()> 
     std::fs::rename(temp, path)
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::NodeInfo as Place;
-
 #[cfg(test)]
 mod tests {
     use cairn_store::StateDir;

@@ -164,7 +164,3 @@ fn run_to(end: Time, seed: u64, config: &Config, focus: Option<Bug>) -> Report {
     report.violations.extend(invariant::check_control(&report.timeline));
     report
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::SeededDefect as Planted;

@@ -356,10 +356,6 @@ pub(crate) fn check_anchored(chain: &[Directive]) -> Result<(), String> {
     first.map_or(Ok(()), Directive::check_first)
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::{DelegationProof as Mandate, RolloutStrategy as Pace};
-
 #[cfg(test)]
 mod tests {
     use cairn_merkle::Digest;

@@ -462,10 +462,6 @@ impl Directive {
 /// The [`Directive::writer`] of the leader's directives.
 pub const CONTROLLER: &str = "controller";
 
-// Former names.
-#[doc(hidden)]
-pub use self::{RolloutAction as Move, Selector as Who};
-
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;

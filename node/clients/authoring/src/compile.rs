@@ -108,10 +108,6 @@ pub fn provenance(revision: &str) -> Provenance {
     Provenance { revision: revision.to_owned(), builder: BUILDER.to_owned() }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::Compilation as Judged;
-
 #[cfg(test)]
 mod tests {
     use cairn_ruleset::envelope::Envelope;

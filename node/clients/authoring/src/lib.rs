@@ -47,7 +47,3 @@ pub mod test;
 pub mod testing;
 pub mod version;
 pub mod watch;
-
-// Former names.
-#[doc(hidden)]
-pub use self::{scope_args as place, state_args as given};

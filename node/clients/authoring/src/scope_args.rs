@@ -46,7 +46,3 @@ pub fn shard(text: &str) -> Result<String, String> {
 fn name(kind: &'static str, text: &str) -> Result<String, String> {
     scope::check_name(kind, text).map(|()| text.to_owned()).map_err(|error| error.to_string())
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::ScopeArgs as PlaceArgs;

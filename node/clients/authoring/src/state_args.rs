@@ -45,7 +45,3 @@ fn pair<T: std::str::FromStr>(text: &str, expected: &str) -> Result<(String, T),
     let value = value.parse().map_err(|_| format!("`{value}` is not valid; write {expected}"))?;
     Ok((name.to_owned(), value))
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::StateArgs as GivenArgs;

@@ -302,10 +302,6 @@ pub fn escape(text: &str) -> String {
     escaped
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::ApiResponse as Answer;
-
 #[cfg(test)]
 mod tests {
     use super::*;

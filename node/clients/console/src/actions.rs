@@ -108,7 +108,3 @@ pub fn buttons(view: &View) -> Vec<Button> {
     });
     buttons
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{Action as Act, Button as Offer};

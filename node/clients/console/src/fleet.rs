@@ -186,7 +186,3 @@ fn natural_cmp(one: &str, other: &str) -> std::cmp::Ordering {
     };
     key(one).cmp(&key(other))
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::NodeInfo as Placed;

@@ -43,7 +43,3 @@ mod timeline;
 pub mod tracker;
 pub mod traffic;
 pub mod view;
-
-// Former names.
-#[doc(hidden)]
-pub use self::{responses as answers, tracker as memory};

@@ -628,7 +628,3 @@ fn clock(ms: &u64) -> String {
     let seconds = ms / 1_000 % 86_400;
     format!("{:02}:{:02}:{:02} UTC", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{Controls as Desk, Outage as Lost, PageContext as Frame, Submission as Deed};

@@ -302,10 +302,6 @@ pub struct ChannelQuery {
     pub channel: Option<String>,
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::{AgentApi as Ask, CachedView as Seen, ChannelQuery as Which, Poller as Lookout};
-
 /// The state on which a channel's history depends.
 #[derive(Clone, Copy, Default, PartialEq)]
 struct Stamp {

@@ -26,7 +26,3 @@ pub struct Responses {
     /// The parameters whose overrides can be disabled.
     pub params: Vec<String>,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::Responses as Answers;

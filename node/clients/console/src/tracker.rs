@@ -164,7 +164,3 @@ impl Tracker {
 pub fn timestamp(ms: u64) -> Timestamp {
     Timestamp { ms, utc: instant_text(i64::try_from(ms).unwrap_or(i64::MAX)) }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::Tracker as Memory;

@@ -393,10 +393,3 @@ pub fn grouped(number: impl std::fmt::Display) -> String {
     }
     text
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{
-    Activity as News, AffectedNode as Who, Headline as Verdict, Health as Mood, KillSwitch as Off,
-    NodeState as Stage, Problem as Trouble, Propagation as Spread, Timestamp as When,
-};

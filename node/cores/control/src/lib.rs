@@ -49,11 +49,3 @@ pub use host::{Certificate, Facts, Host};
 pub use node::{Control, Effect, NodeRole, Profile, Snapshot};
 pub use records::epoch::{EPOCHS_KEPT, epoch_max};
 pub use timing::EPOCH_LENGTH;
-
-// Former names.
-#[doc(hidden)]
-pub use self::{
-    admission::approval, fleet::election, fleet::survey, health::durability, health::notify,
-    host::disk, records::authority, records::key_list, records::kill, records::receipt,
-    startup::recovery,
-};

@@ -66,10 +66,6 @@ pub fn handled_up_to(instants: impl IntoIterator<Item = (i64, Presence)>) -> Opt
     if missing { None } else { idle }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::Presence as Known;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -150,10 +150,6 @@ impl Ledger {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::FiredEvent as Fired;
-
 #[cfg(test)]
 mod tests {
     use cairn_gossip::{Incarnation, NodeId, Stream};

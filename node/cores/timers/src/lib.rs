@@ -484,7 +484,3 @@ impl Channel {
 
 #[cfg(test)]
 mod tests;
-
-// Former names.
-#[doc(hidden)]
-pub use self::{LiveVersion as Epoch, SkipReason as Why};

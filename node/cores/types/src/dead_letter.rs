@@ -47,9 +47,3 @@ pub struct ResolveRequest {
 pub struct ResolveResponse {
     pub count: u64,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{
-    DeadLetter as Shown, DeadLetters as Aside, ResolveRequest as Decided, ResolveResponse as Done,
-};

@@ -108,7 +108,3 @@ pub struct Storage {
     /// The reason why the content is not in etcd; absent if it is, and with an embedded coordinator.
     pub reason: Option<String>,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{SkippedRecord as Skipped, StateKind as Decisions};

@@ -177,7 +177,3 @@ pub type PityMap = BTreeMap<String, BTreeMap<String, u64>>;
 pub fn pity_map(counters: BTreeMap<String, JsonInts>) -> PityMap {
     counters.into_iter().map(|(table, entries)| (table, int_map(entries))).collect()
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{BatchItem as Answered, BatchResponse as Answer, UnknownCounter as Unknown};

@@ -40,7 +40,3 @@ pub struct SourceSpan {
     /// Column after the last character.
     pub end_column: usize,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::SourceSpan as Place;

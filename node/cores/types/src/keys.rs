@@ -19,7 +19,3 @@ pub enum KeyListOutcome {
     /// Another list takes precedence.
     Older,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{KeyListOutcome as Renewed, KeysResponse as KeysRenewed};

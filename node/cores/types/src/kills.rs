@@ -134,7 +134,3 @@ pub struct Seen {
     /// Later kills, each by its counter and the first four bytes of its digest, in ascending order.
     pub kills: Vec<(u32, u32)>,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::KillResponse as Switched;

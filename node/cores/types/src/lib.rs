@@ -58,7 +58,3 @@ pub mod timeline;
 pub mod traffic;
 pub mod value;
 pub mod versions;
-
-// Former names.
-#[doc(hidden)]
-pub use self::dead_letter as aside;

@@ -88,10 +88,6 @@ pub fn strip_zero_fraction(number: &str) -> &str {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::{JsonInt as Whole, JsonInts as Wholes};
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -130,7 +130,3 @@ impl IntoResponse for Problem {
         response
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::Location as Place;

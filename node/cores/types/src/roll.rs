@@ -85,7 +85,3 @@ pub struct ExcludedEntry {
     /// rolls it uses that trigger.
     pub judged: bool,
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{ExcludedEntry as Absent, RollResponse as Answer, RollResult as Fallen};

@@ -165,10 +165,6 @@ pub fn kind_name(kind: &Kind) -> &'static str {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::{JsonCell as ShownCell, JsonType as ShownType, JsonValue as Shown};
-
 #[cfg(test)]
 mod tests {
     use super::*;

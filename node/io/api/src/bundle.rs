@@ -193,7 +193,3 @@ fn bundle_lost(digest: Digest, reason: &str) -> Problem {
              content",
         )
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::BundleQuery as Which;

@@ -277,7 +277,3 @@ fn to_problem(error: &ProposeError) -> Problem {
         matches!(error, ProposeError::Unreachable { .. } | ProposeError::Stopped(_));
     problem.detail(error.to_string())
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::ListQuery as Listing;

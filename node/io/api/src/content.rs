@@ -89,7 +89,3 @@ pub(crate) fn nearest<'a>(
     let near = low.saturating_sub(NEIGHBOURS_COUNT)..count.min(low + NEIGHBOURS_COUNT);
     suggest::nearest_by_edits(name, near.map(name_at).filter(|known| known.len() <= NAME_BYTES_MAX))
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::ContentQuery as Which;

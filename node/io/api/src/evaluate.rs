@@ -88,7 +88,3 @@ fn unencodable(error: &serde_json::Error) -> Problem {
     Problem::of(StatusCode::INTERNAL_SERVER_ERROR, "internal", "cannot encode the result")
         .detail(error.to_string())
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::ChannelQuery as Which;

@@ -227,7 +227,3 @@ fn stream(api: Api, consumer: Consumer) -> impl Stream<Item = Result<Message, In
         }
     })
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::ConsumeQuery as Which;

@@ -114,7 +114,3 @@ fn to_problem(error: &KillError) -> Problem {
         .detail(error.to_string())
         .hint(error.hint())
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::KillsQuery as Which;

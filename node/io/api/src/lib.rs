@@ -240,7 +240,3 @@ impl Api {
         let _ = stopping.wait_for(|stopping| *stopping).await;
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::dead_letters as aside;

@@ -199,7 +199,3 @@ async fn respond(
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::ParamsQuery as Which;

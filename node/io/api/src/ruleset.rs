@@ -61,7 +61,3 @@ pub async fn read(
         Read::Unchanged(tag) => etag::not_modified(&tag),
     })
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::RulesetQuery as Which;

@@ -310,7 +310,3 @@ async fn bind_unix(path: &Path) -> Result<UnixListener, ApiError> {
     fs::set_permissions(path, fs::Permissions::from_mode(SOCKET_MODE)).map_err(failed)?;
     Ok(listener)
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::Listeners as Bound;

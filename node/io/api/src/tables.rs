@@ -271,7 +271,3 @@ fn unknown_key(live: &Live, table: Table<'_>, key: &str) -> Problem {
     };
     content::not_found(live, "key", key).hint(hint)
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::PageQuery as WhichPage;

@@ -104,7 +104,3 @@ pub fn coordinator_problem(error: &CoordinatorError) -> Problem {
         .detail(error.to_string())
         .hint(error.hint())
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::VersionsQuery as Which;

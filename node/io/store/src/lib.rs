@@ -341,7 +341,3 @@ impl Store {
         self.inner.dir.read_range(digest, offset, length)
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{CommitResult as Done, DeadLetterKey as AsideKey};

@@ -115,10 +115,6 @@ impl From<&TimerCheckpoint> for NoticeInfo {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::TimerCheckpoint as Handled;
-
 #[cfg(test)]
 mod tests {
     use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, Role, SignedKeyList};

@@ -173,7 +173,3 @@ fn bundle(program: &Program) -> Result<Built, Failure> {
             .hint("split the rules into more files, or into two rule sets")
     })
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{Location as Place, Mismatch as Differs};

@@ -525,9 +525,5 @@ fn predecessor<'a>(
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::ChannelView as Known;
-
 #[cfg(test)]
 pub(crate) mod tests;

@@ -149,10 +149,6 @@ fn read<T: FromStr>(
     id
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::FleetMismatch as Foreign;
-
 #[cfg(test)]
 mod tests {
     use super::*;

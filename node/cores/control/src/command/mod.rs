@@ -30,7 +30,3 @@ pub use release::{Planner, delete, freeze, pause, promote, release, rollback};
 pub use rollback::{
     Caller, abort, previous, receipt, reverted_without_quarantine, rollback_target, unsynchronized,
 };
-
-// Former names.
-#[doc(hidden)]
-pub use self::Planner as Strategy;

@@ -193,10 +193,6 @@ impl Respondents {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::{Respondents as Panel, SurveyRequest as Question};
-
 #[cfg(test)]
 mod tests {
     use cairn_types::preview::TriggerTotals;

@@ -274,7 +274,3 @@ impl Tracker {
         pending.into_iter().chain(error).chain(skipped).collect()
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::StateDigests as Marks;

@@ -511,10 +511,6 @@ pub fn is_host_fault(code: &str) -> bool {
     code.starts_with(HOST_FAULT_PREFIX)
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::NodeRollout as Trial;
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -148,7 +148,3 @@ pub fn check_channels(channels: &[String]) -> Result<(), StartError> {
 fn refuse(setting: &'static str, value: &str, reason: &str) -> Result<(), StartError> {
     Err(StartError::Setting { setting, value: value.to_owned(), reason: reason.to_owned() })
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::DeadLetterError as AsideError;

@@ -106,7 +106,3 @@ pub trait Host: Send + Sync + 'static {
     /// Logs and counts an instant that failed permanently.
     fn record_failed(&self, instant: &Instant, reason: &str);
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{FireError as NotPublished, Snapshot as Sight};

@@ -58,10 +58,6 @@ impl LeaderState {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::LeaderState as Leading;
-
 #[cfg(test)]
 mod tests {
     use super::*;

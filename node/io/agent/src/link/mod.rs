@@ -606,7 +606,3 @@ impl Drop for Links {
         }
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::Authenticated as Greeted;

@@ -12,7 +12,6 @@ mod metrics;
 mod process;
 mod settings;
 mod state;
-mod targets;
 mod tls;
 mod trace;
 
@@ -112,7 +111,7 @@ pub fn certificates() -> CertificateSet {
 pub fn filter(text: &str) -> Result<EnvFilter, TelemetryError> {
     EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
-        .parse(targets::with_current_targets(text))
+        .parse(text)
         .map_err(|error| TelemetryError::Filter { reason: error.to_string() })
 }
 
@@ -167,19 +166,4 @@ pub fn init(format: LogFormat, log_filter: &str) -> Result<Guard, TelemetryError
 /// Selects only Cairn's spans. Exporting the HTTP/2 library's over HTTP/2 would be a feedback loop.
 fn exported_targets() -> Targets {
     Targets::new().with_target("cairn", Level::DEBUG)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn targets_of_0_1_0_select_the_same_modules() {
-        let filter = filter("warn,cairn::telemetry=debug,cairn::coordinator::etcd=trace").unwrap();
-        tracing::subscriber::with_default(Registry::default().with(filter), || {
-            assert!(tracing::enabled!(Level::DEBUG) && !tracing::enabled!(Level::TRACE));
-            assert!(tracing::enabled!(target: "cairn_coordinator::etcd::watch", Level::TRACE));
-            assert!(!tracing::enabled!(target: "cairn_coordinator::embedded", Level::INFO));
-        });
-    }
 }

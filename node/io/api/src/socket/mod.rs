@@ -371,7 +371,3 @@ fn problem_of(error: &EvalError) -> Problem {
     problem.location.field = field.map(|field| field.trim_start_matches('.').to_owned());
     problem
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::SocketQuery as Which;

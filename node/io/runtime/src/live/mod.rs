@@ -249,11 +249,3 @@ impl LiveTable {
         &self.contact
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{
-    EvalSession as Caller, Exclusion as LeftOut, GateFailure as Failed, GateMetrics as Figures,
-    InputValue as Given, ItemDrop as Rolled, KillState as Switched, LastContact as Heard,
-    Location as Place, RollOutput as Spoils, SignalSource as Signaller, input_value as given,
-};

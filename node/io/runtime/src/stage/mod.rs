@@ -466,7 +466,3 @@ async fn blocking<T: Send + 'static>(
         Err(error) => Err(StageError::Interrupted { reason: error.to_string() }),
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::StagerConfig as Staging;

@@ -195,10 +195,6 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-// Former names.
-#[doc(hidden)]
-pub use self::CredentialError as SecureError;
-
 /// The cryptography of every TLS connection in this crate.
 #[expect(
     deprecated,

@@ -246,7 +246,3 @@ impl Election {
         }
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::Candidacy as Standing;
