@@ -43,6 +43,7 @@ pub mod preview;
 pub mod problem;
 pub mod query;
 pub mod reader;
+pub mod release;
 pub mod repair;
 pub mod requests;
 pub mod roll;
