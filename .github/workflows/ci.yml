@@ -26,7 +26,7 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged --shm-size 2g
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # Earlier releases are built from the history.
           persist-credentials: false

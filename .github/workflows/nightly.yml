@@ -24,7 +24,7 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged --shm-size 2g
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
@@ -33,7 +33,7 @@ jobs:
           cache-key: ${{ strategy.job-index }}
       - run: cargo xtask ${{ matrix.command }}
       - if: failure()
-        uses: actions/upload-artifact@v6
+        uses: actions/upload-artifact@v7
         with:
           name: failure-${{ strategy.job-index }}
           if-no-files-found: ignore

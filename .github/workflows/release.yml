@@ -18,14 +18,14 @@ jobs:
       image: rust:1.100-bookworm
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # The tests of the previous release are built from the history.
           persist-credentials: false
       - uses: ./.github/actions/setup
       - run: cargo xtask release "$GITHUB_REF_NAME"
       - run: cargo xtask compat target/dist/cairn
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: |
@@ -38,7 +38,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file notes.md assets/*

@@ -120,7 +120,7 @@ pub(crate) fn conda(folder: &str, packages: &[&str]) -> Result<PathBuf, String> 
         install.args(["create", "--quiet", "--yes", "--override-channels"]);
         install.args(["--channel", "conda-forge", "--prefix"]);
     } else {
-        let library = pip("rattler", &["py-rattler==0.28.*"])?;
+        let library = pip("rattler", &["py-rattler==0.30.*"])?;
         let script = library.join("install.py");
         std::fs::write(&script, RATTLER)
             .map_err(|error| format!("cannot write {}: {error}", script.display()))?;
@@ -140,6 +140,11 @@ pub(crate) fn conda(folder: &str, packages: &[&str]) -> Result<PathBuf, String> 
 
 /// Installs PyPI packages into their own directory in `target/tools`, and returns that directory.
 pub(crate) fn pip(folder: &str, packages: &[&str]) -> Result<PathBuf, String> {
+    pip_with(Path::new("python3"), folder, packages)
+}
+
+/// Like [`pip`], for the interpreter `python`.
+pub(crate) fn pip_with(python: &Path, folder: &str, packages: &[&str]) -> Result<PathBuf, String> {
     let into = tools_dir().join(folder);
     let (stamp, specs) = (into.join("installed"), packages.join(" "));
     if std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == specs) {
@@ -148,7 +153,7 @@ pub(crate) fn pip(folder: &str, packages: &[&str]) -> Result<PathBuf, String> {
     // Renamed when complete, so that an interrupted installation starts again.
     let staging = tools_dir().join(format!("{folder}.draft"));
     let _ = std::fs::remove_dir_all(&staging);
-    let mut install = Command::new("python3");
+    let mut install = Command::new(python);
     install.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]).arg(&staging);
     install.env("PIP_ROOT_USER_ACTION", "ignore");
     run("pip install", install.args(packages))?;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::fetch::{conda, tools_dir, unpack_debian};
 use crate::tools::Programs;
 
+// These releases, and those of Helm and Argo CD, are the latest that are available as conda packages.
 const KUBERNETES: &[&str] = &[
     "kubernetes-server=1.34",
     "kubernetes-client=1.34",

@@ -11,7 +11,7 @@ use crate::workspace::{self, Crate};
 
 const TOOL: &str = "cargo-semver-checks";
 /// This version must support the rustdoc JSON format of the workspace's Rust version.
-const TOOL_VERSION: &str = "0.51.0";
+const TOOL_VERSION: &str = "0.52.0";
 
 /// Runs cargo-semver-checks on every publishable crate.
 pub(crate) fn check() -> Result<(), String> {

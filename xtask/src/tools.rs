@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::fetch::{conda, make_executable, on_path, pip, tools_dir, unpack_debian};
+use crate::fetch::{conda, make_executable, on_path, pip, pip_with, tools_dir, unpack_debian};
 use crate::step::run;
 
 /// Programs by the environment variable that the tests read.
@@ -100,12 +100,12 @@ pub(crate) fn python() -> Result<PathBuf, String> {
 
 /// Installs CMake from PyPI, and returns the program.
 pub(crate) fn cmake() -> Result<PathBuf, String> {
-    Ok(pip("cmake", &["cmake==3.31.*"])?.join("cmake/data/bin/cmake"))
+    Ok(pip("cmake", &["cmake==4.*"])?.join("cmake/data/bin/cmake"))
 }
 
 /// Installs Zig and cargo-zigbuild from PyPI, to link for other platforms and for an older glibc.
 pub(crate) fn zig() -> Result<PathBuf, String> {
-    pip("zig", &["ziglang==0.13.*", "cargo-zigbuild==0.24.*"])
+    pip("zig", &["ziglang==0.17.*", "cargo-zigbuild==0.25.*"])
 }
 
 /// Installs OpenFeature's generic OFREP provider from PyPI.
@@ -113,17 +113,20 @@ pub(crate) fn openfeature() -> Result<PathBuf, String> {
     pip("openfeature", &["openfeature-sdk==0.11.*", "openfeature-provider-ofrep==0.3.*"])
 }
 
-/// Installs the frameworks and servers for the tests of Python's middleware.
+/// Installs the frameworks and servers for the tests of Python's middleware, and the interpreter that runs
+/// them: the system's may be too old for Django.
 pub(crate) fn python_web() -> Result<PathBuf, String> {
     let packages = [
-        "django==5.2.*",
+        "django==6.1.*",
         "fastapi==0.*",
         "flask==3.*",
-        "gunicorn==23.*",
+        "gunicorn==27.*",
+        "prometheus-client==0.*",
         "uvicorn==0.*",
         "wsproto==1.*",
     ];
-    pip("python-web", &packages)
+    let interpreter = conda("cpython", &["python=3.15", "pip"])?.join("bin/python3");
+    pip_with(&interpreter, "python-web", &packages)
 }
 
 /// Unpacks the sources of grpc-go and of its dependencies, as a `GOPATH`.

@@ -13,7 +13,7 @@ use cairn_harness::{Output, files};
 use crate::CAIRN;
 
 /// The version to install if pre-commit is missing.
-const PRE_COMMIT: &str = "pre-commit==4.3.0";
+const PRE_COMMIT: &str = "pre-commit==4.7.0";
 
 const GOOD: &str = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n";
 

@@ -79,7 +79,7 @@ pub fn cel(inputs: &[Input]) -> Contender {
 /// A built operator tree and a context for each input.
 pub fn evalexpr(inputs: &[Input]) -> Contender {
     use evalexpr::ContextWithMutableVariables;
-    let tree = evalexpr::build_operator_tree(CONDITION).expect("an expression");
+    let tree: evalexpr::Node = evalexpr::build_operator_tree(CONDITION).expect("an expression");
     let contexts: Vec<_> = inputs
         .iter()
         .map(|input| {
@@ -90,7 +90,7 @@ pub fn evalexpr(inputs: &[Input]) -> Contender {
             context
         })
         .collect();
-    Contender::new("evalexpr 11", move |index| {
+    Contender::new("evalexpr 14", move |index| {
         tree.eval_boolean_with_context(&contexts[index % INPUTS]).expect("a bool")
     })
 }

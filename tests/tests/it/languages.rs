@@ -279,7 +279,7 @@ fn typescript_passes_shared_cases() -> Result<()> {
         .arg(compiler.join("typescript/bin/tsc"))
         .args(["--strict", "--noUnusedLocals", "--noUnusedParameters", "--noImplicitReturns"])
         .args(["--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess", "--types", "node"])
-        .args(["--target", "es2022", "--module", "node16", "--typeRoots"])
+        .args(["--target", "es2025", "--module", "nodenext", "--typeRoots"])
         .arg(compiler.join("@types"));
     run(compile.args(["driver.ts", "events.ts", "events.test.ts", "rules.test.ts"]))?;
     project.write("commonjs.ts", include_str!("languages/commonjs.ts"))?;

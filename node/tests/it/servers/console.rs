@@ -126,7 +126,7 @@ fn scripts_pass_type_checking() {
         Cli::new(node())
             .arg(compiler.join("typescript/bin/tsc"))
             .args("--noEmit --allowJs --checkJs --strict --noUnusedLocals --noImplicitReturns")
-            .args("--skipLibCheck --target es2022 --module node16 --lib es2023,dom,dom.iterable")
+            .args("--skipLibCheck --target es2025 --module nodenext --lib es2025,dom")
             .args("--types node --typeRoots")
             .ok(&[compiler.join("@types"), file]);
     }

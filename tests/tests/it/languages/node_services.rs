@@ -24,7 +24,7 @@ fn compiled(source: &str) -> Result<Project> {
     compile
         .arg(tools("node-package").join("node_modules/typescript/bin/tsc"))
         .args(["--strict", "--exactOptionalPropertyTypes", "--noUncheckedIndexedAccess"])
-        .args(["--target", "es2022", "--module", "node16", "--types", "node", "main.ts"]);
+        .args(["--target", "es2025", "--module", "nodenext", "--types", "node", "main.ts"]);
     run(&mut compile)?;
     Ok(project)
 }
