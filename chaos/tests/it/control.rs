@@ -121,10 +121,22 @@ fn rollout_that_crashes_games_is_rolled_back() {
     assert_eq!(coverage.of("CrashLoop, Steady: RolledBack"), 1, "{coverage}");
 }
 
+/// Runs each scenario in its plain variant, and in one of the seven with probes, pods or a single step.
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn harmful_versions_are_stopped_and_good_ones_complete() {
-    let coverage = sweep(0..SCENARIOS_COUNT * 8, &Config { has_games: true, ..Config::default() });
+    let varied = (0..SCENARIOS_COUNT).map(|index| index + SCENARIOS_COUNT * (1 + index % 7));
+    check_scenarios((0..SCENARIOS_COUNT).chain(varied));
+}
+
+#[test]
+#[ignore = "long: eight variants of each scenario"]
+fn harmful_versions_are_stopped_in_every_variant() {
+    check_scenarios(0..SCENARIOS_COUNT * 8);
+}
+
+fn check_scenarios(seeds: impl Iterator<Item = u64>) {
+    let coverage = sweep(seeds, &Config { has_games: true, ..Config::default() });
     for name in [
         "good versions Completed",
         "CrashLoop, Crashes: RolledBack",
@@ -189,12 +201,6 @@ fn the_same_seed_gives_the_same_trace() {
     assert_eq!(first, trace(1));
     assert_ne!(first.0, trace(2).0);
     assert_eq!(trace(EMBEDDED_SEED), trace(EMBEDDED_SEED));
-}
-
-#[test]
-#[ignore = "slow: a run for each defect"]
-fn seeded_defect_is_detected() {
-    assert_detected(BUGS.iter().find(|defect| defect.bug == Bug::SuccessByGeneration).unwrap());
 }
 
 #[test]

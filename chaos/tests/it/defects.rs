@@ -1,6 +1,6 @@
 //! The checkers detect every seeded defect within a thousand seeds.
 
-use cairn_chaos::sim::{BUGS, Bug, SeededDefect, SimConfig, run_with_defect};
+use cairn_chaos::sim::{BUGS, SeededDefect, SimConfig, run_with_defect};
 
 const SEEDS_MAX: u64 = 1_000;
 
@@ -14,14 +14,6 @@ fn assert_detected(defect: &SeededDefect) {
         }
     }
     panic!("{name} was not found in {SEEDS_MAX} seeds");
-}
-
-#[test]
-#[ignore = "slow: a run for each defect"]
-fn duplicate_and_loss_defects_are_detected() {
-    for bug in [Bug::DedupePerConnection, Bug::UnreadCountsAsSent] {
-        assert_detected(BUGS.iter().find(|defect| defect.bug == bug).unwrap());
-    }
 }
 
 /// Split, so that a test runner keeps every core busy.

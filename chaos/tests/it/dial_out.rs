@@ -1,5 +1,6 @@
 //! Fleets with hosts that can only dial out, as behind NAT.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use cairn_chaos::sim::{Report, SimConfig, control, run};
@@ -44,7 +45,17 @@ fn one_seed_serves_more_dial_out_hosts_than_it_has_neighbors() {
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn dial_out_hosts_keep_every_invariant_under_faults() {
-    for seed in 0..20 {
+    check_faults(0..5);
+}
+
+#[test]
+#[ignore = "long: more seeds"]
+fn dial_out_hosts_keep_every_invariant_on_more_seeds() {
+    check_faults(5..20);
+}
+
+fn check_faults(seeds: Range<u64>) {
+    for seed in seeds {
         let report =
             run(seed, &SimConfig { nodes: 9, dial_out_from: Some(2), ..SimConfig::default() });
         assert!(report.violations.is_empty(), "{report}");

@@ -31,7 +31,7 @@ fn a_fleet_of_sidecars_completes_a_staged_rollout_and_a_rollback() {
 }
 
 #[test]
-#[ignore = "slow: a large fleet"]
+#[ignore = "long: repeats a test with 150 nodes"]
 fn a_large_fleet_of_sidecars_completes_a_staged_rollout_and_a_rollback() {
     check_rollout(150);
 }

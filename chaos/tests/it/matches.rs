@@ -17,7 +17,7 @@ fn every_scenario_has_the_right_ending() {
 }
 
 #[test]
-#[ignore = "slow: a sweep of seeds"]
+#[ignore = "long: 80 samples of two scenarios"]
 fn a_step_with_about_ten_runs_tells_30_percent_of_crashes_from_2() {
     let harmless = sweep(HARMLESS_SAMPLE_SEEDS.take(40), &config());
     assert_eq!(harmless.of("sample: PassedFirstStep"), 40, "{harmless}");

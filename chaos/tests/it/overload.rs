@@ -24,7 +24,7 @@ fn a_slow_fleet_keeps_its_members_and_rolls_back() {
 }
 
 #[test]
-#[ignore = "slow: a large fleet"]
+#[ignore = "long: repeats a test with 100 nodes"]
 fn a_large_slow_fleet_keeps_its_members_and_rolls_back() {
     check(100);
 }

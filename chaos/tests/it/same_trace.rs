@@ -15,8 +15,18 @@ fn short() -> SimConfig {
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn trace_repeats_within_a_process() {
+    check_repeats(0..4);
+}
+
+#[test]
+#[ignore = "long: more seeds"]
+fn trace_repeats_on_more_seeds() {
+    check_repeats(4..20);
+}
+
+fn check_repeats(seeds: Range<u64>) {
     let mut found = Vec::new();
-    for seed in 0..20 {
+    for seed in seeds {
         let config = SimConfig::default();
         let (first, second) = (run(seed, &config), run(seed, &config));
         i18_same_trace::check(
@@ -51,7 +61,7 @@ fn trace_ignores_clock_jumps() {
 }
 
 #[test]
-#[ignore = "slow: a sweep of seeds"]
+#[ignore = "long: more seeds"]
 fn trace_ignores_clock_jumps_on_more_seeds() {
     check_steady_clocks(0..10, &SimConfig::default());
 }

@@ -13,13 +13,24 @@ fn config() -> Config {
     Config { has_games: true, ..Config::default() }
 }
 
+/// Eight consecutive seeds have every kind of outage.
 #[test]
 #[ignore = "slow: a sweep of seeds"]
+fn each_kind_of_outage_causes_no_rollback() {
+    check_outages(8);
+}
+
+#[test]
+#[ignore = "long: more seeds"]
 fn thirty_outages_cause_no_rollback() {
-    let coverage = sweep(PARTITION_SEEDS.take(30), &config());
+    check_outages(30);
+}
+
+fn check_outages(count: u64) {
+    let coverage = sweep(PARTITION_SEEDS.take(count as usize), &config());
     assert_eq!(
         (coverage.of("site cut off"), coverage.of("good versions Completed")),
-        (30, 30),
+        (count, count),
         "{coverage}"
     );
 }

@@ -95,7 +95,7 @@ fn replicas_converge_after_random_faults() {
 }
 
 #[test]
-#[ignore = "slow: more seeds"]
+#[ignore = "long: more seeds"]
 fn replicas_converge_on_more_seeds() {
     let only = std::env::var("SOAK_SEED").ok().and_then(|seed| seed.parse().ok());
     let count = std::env::var("SOAK_SEEDS").ok().and_then(|count| count.parse().ok());

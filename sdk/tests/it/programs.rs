@@ -10,7 +10,7 @@ fn small_programs_agree() {
 }
 
 #[test]
-#[ignore = "slow: more programs"]
+#[ignore = "long: more programs"]
 fn more_small_programs_agree() {
     check_small_programs(60);
 }

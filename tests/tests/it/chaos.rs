@@ -130,7 +130,7 @@ async fn staged_rollout_tolerates_loss_of_leader_and_canary() -> Result<()> {
 
 /// The canary stays down until the others have noticed, and the bake time outlasts that.
 #[tokio::test]
-#[ignore = "needs root, etcd and ip"]
+#[ignore = "long: root, etcd and ip; `releases.rs` kills a leader and a canary too"]
 async fn new_leader_rolls_back_after_leader_and_canary_are_killed() -> Result<()> {
     let _slot = slot::take();
     let options = "bake = \"1m\"\nexpect = \"rolled_back\"";
@@ -151,7 +151,7 @@ async fn check_canary_scenario(options: &str, down: &str, expected: &str) -> Res
 }
 
 #[tokio::test]
-#[ignore = "needs root, etcd and ip"]
+#[ignore = "long: root, etcd and ip; the simulation loses zones too"]
 async fn roaming_consumer_survives_lost_zone_and_replaced_hosts() -> Result<()> {
     let _slot = slot::take();
     let dir = TempDir::with_prefix("cairn-chaos-")?;
@@ -210,7 +210,7 @@ async fn distant_site_behind_nat_gets_versions_and_past_events() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs root, etcd and ip"]
+#[ignore = "long: root, etcd and ip; the simulation has such fleets too"]
 async fn fleets_behind_nat_and_with_lost_canaries_pass() -> Result<()> {
     let _slot = slot::take();
     let check = async |scenario: &str| {
