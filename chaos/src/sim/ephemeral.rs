@@ -30,7 +30,7 @@ impl World {
             true => started..started + 1,
             false => self.faults.ephemeral_from..self.nodes.len(),
         };
-        recipients.for_each(|index| self.handle_gossip(index, Input::Hosts(Some(hosts.clone()))));
+        recipients.for_each(|index| self.handle_gossip(index, Input::Hosts(hosts.clone())));
     }
 
     /// Ends the game of an ephemeral node that has lost its identity. The game does not retry its publish.

@@ -33,7 +33,8 @@ pub fn pinned(wasm: &[u8]) -> Result<Vec<u8>, BinaryReaderError> {
                     eval = exports.find(|export| export.name == "eval").map(|export| export.index);
                 }
                 if let Some((id, range)) = other.as_section() {
-                    module.section(&RawSection { id, data: wasm.get(range).unwrap_or_default() });
+                    let data = wasm.get(range.start as usize..range.end as usize).unwrap_or_default();
+                    module.section(&RawSection { id, data });
                 }
             }
         }
@@ -43,7 +44,7 @@ pub fn pinned(wasm: &[u8]) -> Result<Vec<u8>, BinaryReaderError> {
 
 fn with_arguments_set(body: &FunctionBody<'_>) -> Result<Vec<u8>, BinaryReaderError> {
     let locals = body.get_operators_reader()?.original_position() - body.range().start;
-    let (locals, operators) = body.as_bytes().split_at(locals);
+    let (locals, operators) = body.as_bytes().split_at(locals as usize);
     let mut bytes = locals.to_vec();
     for (argument, address) in [(0, CTX_OFFSET), (1, OUT_OFFSET)] {
         InstructionSink::new(&mut bytes).i32_const(address.cast_signed()).local_set(argument);

@@ -168,7 +168,7 @@ pub fn examine(wasm: &[u8]) -> Result<Proof, WhitelistError> {
 }
 
 fn invalid(error: wasmparser::BinaryReaderError) -> WhitelistError {
-    WhitelistError::Invalid { offset: error.offset(), reason: error.message().to_owned() }
+    WhitelistError::Invalid { offset: error.offset() as usize, reason: error.message().to_owned() }
 }
 
 fn limit(what: &'static str, actual: u64, max: u64) -> Result<(), WhitelistError> {
@@ -197,8 +197,8 @@ struct Examiner {
 
 impl Examiner {
     fn payload(&mut self, payload: &Payload<'_>) -> Result<(), WhitelistError> {
-        let refuse = |section: &str, offset: usize| {
-            Err(WhitelistError::Section { offset, section: section.to_owned() })
+        let refuse = |section: &str, offset: u64| {
+            Err(WhitelistError::Section { offset: offset as usize, section: section.to_owned() })
         };
         match payload {
             Payload::Version { .. } | Payload::CodeSectionEntry(_) | Payload::End(_) => Ok(()),
@@ -225,7 +225,7 @@ impl Examiner {
                     let (minimum, maximum) = (memory.initial, memory.maximum);
                     let pages = u64::from(MEMORY_PAGES);
                     if minimum != pages || maximum != Some(pages) {
-                        return Err(WhitelistError::Memory { offset, minimum, maximum });
+                        return Err(WhitelistError::Memory { offset: offset as usize, minimum, maximum });
                     }
                     self.memory = true;
                 }
@@ -242,7 +242,7 @@ impl Examiner {
                         }
                         (name, _) => {
                             let name = name.chars().take(128).collect();
-                            return Err(WhitelistError::Export { offset, name });
+                            return Err(WhitelistError::Export { offset: offset as usize, name });
                         }
                     }
                 }
@@ -311,13 +311,13 @@ impl Examiner {
                 }
                 Operator::Call { function_index } if function_index <= index => {
                     let (function, callee) = (index, function_index);
-                    return Err(WhitelistError::BackwardCall { offset, function, callee });
+                    return Err(WhitelistError::BackwardCall { offset: offset as usize, function, callee });
                 }
                 Operator::Call { function_index } => cost.callees.push(function_index),
                 operator if allowed(&operator) => {}
                 operator => {
                     let opcode = format!("{operator:?}").chars().take(128).collect();
-                    return Err(WhitelistError::Opcode { offset, function: index, opcode });
+                    return Err(WhitelistError::Opcode { offset: offset as usize, function: index, opcode });
                 }
             }
         }

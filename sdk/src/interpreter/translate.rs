@@ -39,7 +39,7 @@ pub(crate) enum TranslateError {
 impl From<BinaryReaderError> for TranslateError {
     fn from(error: BinaryReaderError) -> TranslateError {
         let reason = error.message().to_owned();
-        TranslateError::Refused(WhitelistError::Invalid { offset: error.offset(), reason })
+        TranslateError::Refused(WhitelistError::Invalid { offset: error.offset() as usize, reason })
     }
 }
 

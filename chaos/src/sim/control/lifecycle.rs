@@ -259,7 +259,7 @@ impl Cluster {
         let process = self.processes[slot].as_mut();
         let Some(process) = process.filter(|process| !process.host.is_leaving) else { return };
         process.host.is_leaving = true;
-        process.host.games.probes.iter_mut().for_each(|probe| probe.stop(false));
+        process.host.games.probes.iter_mut().for_each(|probe| probe.stop());
         self.etcd.resign(process.id());
         self.report(slot);
         let departure = self.processes[slot].as_ref().map(|process| process.control.departure());

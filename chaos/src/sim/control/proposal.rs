@@ -73,12 +73,9 @@ impl Cluster {
         else {
             return;
         };
-        let is_scoped = authority::is_scoped(&*process.verifier.list(), &signed);
         let proposal = Proposal {
             signed,
             expected,
-            is_scoped,
-            needs: None,
             signers: None,
             revoked_publisher: None,
         };
@@ -265,7 +262,6 @@ fn refusal_failure(refusal: Refusal) -> Failure {
     let exit = match refusal {
         Refusal::Conflict { .. } | Refusal::InUse { .. } => Exit::Conflict,
         Refusal::Behind { .. }
-        | Refusal::Outdated { .. }
         | Refusal::NoContent { .. }
         | Refusal::RevokedPublisher { .. }
         | Refusal::UnknownGate { .. }

@@ -21,10 +21,14 @@ use crate::report::{
     PodLoop, Reachability, RelayedFailure, Report, StepTraffic, StorageReport,
 };
 
+fn stored(name: &str) -> Vec<u8> {
+    std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
 /// Reads a golden file, which must equal `encoded`.
 #[track_caller]
 pub(crate) fn golden(name: &str, encoded: &[u8]) -> Vec<u8> {
-    let bytes = std::fs::read(format!("{}/src/golden/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let bytes = stored(name);
     assert_eq!(encoded, bytes, "{name}");
     bytes
 }
@@ -149,7 +153,9 @@ fn status_reports() {
     // Any two booleans differ in one of the reports, so swapped fields are detected.
     let reports = [0b1_0101_0101, 0b0_0110_0110, 0b0_0111_1000, 0b1_1000_0000].map(report);
     for (index, report) in reports.into_iter().enumerate() {
-        let bytes = golden(&format!("report-{index}.bin"), &report.clone().encode(false));
+        // These files end with the base fields.
+        let bytes = stored(&format!("report-{index}.bin"));
+        assert!(report.clone().encode(false).starts_with(&bytes), "{index}");
         assert_eq!(Report::decode(&bytes), Some(report));
     }
 }
@@ -525,5 +531,12 @@ fn report_with_running_games_and_dialable_addresses() {
     report.controller.may_aggregate = true;
     report.controller.dialable = vec!["10.0.0.5:7601".into()];
     let bytes = golden("report-hosts.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}
+
+#[test]
+fn report_with_a_release() {
+    let report = Report { level: 9, release: "0.12.0".into(), ..Report::default() };
+    let bytes = golden("report-release.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// A connected reader that reports what it has loaded. SDKs before 0.8 do not.
+/// A connected reader that reports what it has loaded.
 #[derive(Clone, Debug, Default)]
 pub struct ReaderState {
     pub program: String,

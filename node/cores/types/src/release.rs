@@ -14,7 +14,9 @@ pub struct Release {
 
 impl Release {
     pub const CURRENT: Release = Release { major: 0, minor: 12 };
-    pub const PREVIOUS: Release = Release { major: 0, minor: 11 };
+    pub const PREVIOUS: Release = Release::V0_11;
+    /// The last release whose agents do not state their number.
+    pub const V0_11: Release = Release { major: 0, minor: 11 };
 
     /// Parses a number such as `0.11.0` or `0.11`.
     pub fn parse(number: &str) -> Option<Release> {

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+use crate::release::Release;
+
 /// Maximum number of triggers or rules that [`Counts`] names. The rest is counted as [`OTHER`].
 pub const NAMES_MAX: usize = 500;
 /// Maximum number of loot tables that [`Counts`] names.
@@ -64,10 +66,15 @@ pub struct Games {
 }
 
 impl Games {
-    /// Whether they keep the overrides of a killed parameter. The Go and Node packages get their values from the
-    /// agent, and SDKs before 0.6 load no version that has such overrides.
-    pub fn ignores_param_kills(&self) -> bool {
-        self.sdk.contains(" 0.6.") && !self.sdk.starts_with("go ") && !self.sdk.starts_with("node ")
+    /// Returns the release of their SDK, if it is one of Cairn's. A studio's own socket client has its own numbers.
+    pub fn release(&self) -> Option<Release> {
+        let (name, number) = self.sdk.split_once(' ')?;
+        Release::parse(number).filter(|_| self.is_in_process() || ["go", "node"].contains(&name))
+    }
+
+    /// Returns whether they evaluate in process, rather than over the evaluation socket.
+    pub fn is_in_process(&self) -> bool {
+        matches!(self.sdk.split_once(' '), Some(("rust" | "libcairn", _)))
     }
 }
 

@@ -37,7 +37,7 @@ impl Cluster {
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
         let (status, mut view) = (node.status(), node.channel(request.channel)?);
         if self.has(Bug::AbandonedStayOnLine) {
-            view.line = Some(view.versions.iter().skip(1).cloned().collect());
+            view.line = view.versions.iter().skip(1).cloned().collect();
         }
         let target = self.target(request, author, &view)?;
         let waits = match request.intent {

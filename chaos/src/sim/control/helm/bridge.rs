@@ -65,7 +65,7 @@ impl Cluster {
         let mut node = self.node(slot)?;
         let (status, view) = (node.status(), node.channel(CHANNEL).ok()?);
         let is_published = node.core.replica().head(&digest).is_some()
-            || view.versions.iter().chain(view.line()).any(|one| one.digest == digest);
+            || view.versions.iter().chain(&view.line).any(|one| one.digest == digest);
         let action = self.action(slot, &view)?;
         let (release, time_ms) = (self.helm.as_mut()?, wall_ms(self.world.now));
         let Bridge { site, task } = self.processes[slot].as_mut()?.bridge.as_mut()?;

@@ -10,7 +10,7 @@ use cairn_gossip::NodeId;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Deserializer, Serialize};
 
-/// The census's key in the archive. Releases before 0.6 do not read it.
+/// The census's key in the archive.
 pub const KEY: &str = "census";
 
 /// Maximum total size of named members (about 100). Of the rest, only channels are recorded.
@@ -28,10 +28,10 @@ pub(crate) struct Census {
     pub(crate) named: Vec<CensusEntry>,
     /// The channels of all other members.
     pub(crate) unnamed: BTreeSet<String>,
-    /// They are not waited for. Releases before 0.9 skip this field.
+    /// They are not waited for.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Vec::is_empty")]
     pub(crate) stopped: Vec<StoppedAgent>,
-    /// The indices of those with [`StoppedAgent::is_observed`]. Releases before 0.10 skip this field.
+    /// The indices of those with [`StoppedAgent::is_observed`].
     #[serde(deserialize_with = "appended", skip_serializing_if = "Vec::is_empty")]
     observed: Vec<usize>,
 }

@@ -33,9 +33,6 @@ impl Fleet {
                 && counts.values().eq(self.generation_counts.values()),
             "the counts of generations are stale"
         );
-        let older =
-            self.members.values().filter_map(|member| Some((member.older_level()?, member.node)));
-        assert!(self.older == older.collect(), "the older members are stale");
     }
 
     /// Checks that the replica's list of changes has omitted none.
@@ -79,7 +76,6 @@ mod tests {
             Report { addr: "192.0.2.1:1".into(), channels: vec![channel], ..Report::default() };
         Fleet {
             priority: [NODE].into(),
-            older: [(0, NODE)].into(),
             generation_counts: [("h/p".into(), [(7, 1)].into())].into(),
             ..Fleet::of_live([(NODE, report, false)].into_iter())
         }

@@ -92,6 +92,7 @@ fn status_from_report(replica: &Replica, member: &Member) -> MemberStatus {
     };
     MemberStatus {
         name: Some(report.name.clone()),
+        release: report.release().map(|release| release.to_string()),
         zone: Some(report.zone.clone()).filter(|zone| !zone.is_empty()),
         labels: report.labels.clone(),
         has_games: !report.no_games,

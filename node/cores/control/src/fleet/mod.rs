@@ -26,7 +26,7 @@ pub use self::ports::{PortCheck, PortState};
 pub(crate) use self::queries::Queries;
 pub(crate) use self::successors::{Dialable, LiveNodes};
 use self::vanished::Vanished;
-use crate::report::{LEVEL, LEVEL_CONTENT, LEVEL_EXTENDED, Report};
+use crate::report::Report;
 
 /// Maximum lead over a valid record at which a member's generation still raises the generation floor. Reports
 /// are not signed, so one member must not be able to use up a channel's generations.
@@ -58,7 +58,7 @@ impl Member {
         self.report.as_ref().map_or_else(short_id, |report| report.name.clone())
     }
 
-    /// Returns whether the member is configured with a coordinator. Before release 0.3 every node is.
+    /// Returns whether the member is configured with a coordinator.
     pub(crate) fn is_controller(&self) -> bool {
         self.report.as_ref().is_some_and(|report| report.reachability.is_some())
     }
@@ -96,13 +96,8 @@ impl Member {
     fn is_priority(&self) -> bool {
         self.live.is_some()
             && self.report.as_ref().is_none_or(|report| {
-                report.reachability.is_some() || !report.keyless || report.level < LEVEL_EXTENDED
+                report.reachability.is_some() || !report.keyless
             })
-    }
-
-    /// Returns the member's feature level, if it is below this release's.
-    fn older_level(&self) -> Option<u8> {
-        self.report.as_ref().map(|report| report.level).filter(|level| *level < LEVEL)
     }
 
     /// Returns the highest generation that the member has used on each of its channels.
@@ -164,8 +159,6 @@ pub(crate) struct Fleet {
     missed: BTreeSet<NodeId>,
     /// The members that report stranded games.
     stranding: BTreeSet<NodeId>,
-    /// The feature level of each member that has reported one below [`LEVEL`].
-    older: BTreeSet<(u8, NodeId)>,
     /// For each channel, the number of members at each generation.
     generation_counts: BTreeMap<String, BTreeMap<u64, usize>>,
     /// For each channel, the game statistics of earlier boots and departed members. If each match has its own
@@ -317,7 +310,6 @@ impl Fleet {
         self.priority.extend(member.is_priority().then_some(node));
         self.missed.extend(member.is_missed().then_some(node));
         self.stranding.extend(member.has_stranded_games().then_some(node));
-        self.older.extend(member.older_level().map(|level| (level, node)));
         for (channel, generation) in member.used_generations() {
             *self
                 .generation_counts
@@ -375,9 +367,6 @@ impl Fleet {
         self.priority.remove(node);
         self.missed.remove(node);
         self.stranding.remove(node);
-        if let Some(level) = member.older_level() {
-            self.older.remove(&(level, *node));
-        }
         for (channel, generation) in member.used_generations() {
             let Some(counts) = self.generation_counts.get_mut(channel) else { continue };
             counts.entry(generation).and_modify(|count| *count -= 1);
@@ -421,7 +410,7 @@ impl Fleet {
         running.filter_map(|member| Some((member.node, member.report.as_deref()?)))
     }
 
-    /// Returns the few live members that are controllers, have not reported, or run a release before 0.2.
+    /// Returns the few live members that are controllers, hold `controller.key`, or have not reported.
     pub(crate) fn priority_members(&self) -> impl Iterator<Item = &Member> {
         self.priority.iter().filter_map(|node| self.members.get(node))
     }
@@ -434,15 +423,12 @@ impl Fleet {
     }
 
     /// Returns the controllers that accept the events of ephemeral nodes, and attachments; see [`Input::Hosts`].
-    pub(crate) fn event_hosts(&self) -> Option<Vec<cairn_gossip::Member>> {
-        let controllers = || self.priority_reports().filter(|(member, _)| member.is_controller());
-        let current = || controllers().filter(|(_, report)| report.level >= LEVEL_CONTENT);
-        let available = current()
-            .filter(|(_, report)| !report.disk_full)
-            .filter_map(|(member, _)| member.live.clone());
-        let are_all_older = controllers().next().is_some() && current().next().is_none();
-        (!are_all_older)
-            .then(|| available.map(|(peer, addr)| cairn_gossip::Member { peer, addr }).collect())
+    pub(crate) fn event_hosts(&self) -> Vec<cairn_gossip::Member> {
+        self.priority_reports()
+            .filter(|(member, report)| member.is_controller() && !report.disk_full)
+            .filter_map(|(member, _)| member.live.clone())
+            .map(|(peer, addr)| cairn_gossip::Member { peer, addr })
+            .collect()
     }
 
     pub(crate) fn has_generation_above(&self, channel: &str, generation: u64) -> bool {
@@ -462,24 +448,6 @@ impl Fleet {
         self.active().filter(move |member| {
             member.report.as_ref().is_none_or(|report| report.may_serve(channel))
         })
-    }
-
-    /// Returns the active members below a feature level, in the order of their ids.
-    pub(crate) fn below(&self, level: u8) -> impl Iterator<Item = &Member> {
-        let mut members: Vec<_> = self.oldest_first(level).collect();
-        members.sort_by_key(|member| member.node);
-        members.into_iter()
-    }
-
-    /// Returns whether no active member has reported a lower feature level.
-    pub(crate) fn supports(&self, level: u8) -> bool {
-        self.oldest_first(level).next().is_none()
-    }
-
-    fn oldest_first(&self, below: u8) -> impl Iterator<Item = &Member> {
-        let older = self.older.iter().take_while(move |(level, _)| *level < below);
-        let members = older.filter_map(|(_, node)| self.members.get(node));
-        members.filter(|member| member.live.is_some() && !member.is_leaving())
     }
 
     /// Returns each member with the highest generation of a channel that it has used. `valid` is the

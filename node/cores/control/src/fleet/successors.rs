@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_gossip::{Peer, Time};
 
 use super::{Fleet, Member, PortCheck};
-use crate::report::{LEVEL_LOSSES, Report};
+use crate::report::Report;
 use crate::timing::{DETECTION_MAX, IDENTITY_CHECK_INTERVAL, OVERLAP_MAX};
 
 /// Maximum number of addresses that a controller reports. Lost hosts at further ones stay listed.
@@ -28,8 +28,6 @@ pub(crate) struct LiveNodes<'a> {
     addrs: BTreeMap<String, Vec<Occupant<'a>>>,
     /// The addresses of the controllers, and those that one has reported as dialable.
     dialable: BTreeSet<&'a str>,
-    /// A controller before 0.9 reports no addresses, and trusts them all.
-    has_older_controller: bool,
     has_embedded: bool,
 }
 
@@ -48,7 +46,6 @@ impl<'a> LiveNodes<'a> {
         let live = fleet.priority_reports().map(|(_, report)| report).chain([own]);
         for report in live.filter(|report| report.reachability.is_some()) {
             nodes.dialable.insert(&report.addr);
-            nodes.has_older_controller |= report.level < LEVEL_LOSSES;
             nodes.has_embedded |= report.controller.is_embedded;
         }
         let reports = fleet.all().filter_map(|member| member.report.as_deref()).chain([own]);
@@ -84,7 +81,7 @@ impl<'a> LiveNodes<'a> {
 
     /// Returns whether a live node has replaced the host with this name and address.
     pub(crate) fn has_taken_over(&self, name: &str, addr: &str, down_at: Time) -> bool {
-        let is_dialable = self.has_older_controller || self.dialable.contains(addr);
+        let is_dialable = self.dialable.contains(addr);
         self.has_one_newcomer(Some(name), addr, down_at)
             || is_dialable && self.has_one_newcomer(None, addr, down_at)
     }

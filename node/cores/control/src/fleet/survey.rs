@@ -13,7 +13,7 @@ use cairn_types::traffic::{Coverage, Missing, VersionTraffic, total};
 use serde::{Deserialize, Serialize};
 
 use crate::fleet::Fleet;
-use crate::report::{LEVEL_CONTENT, Report};
+use crate::report::Report;
 
 pub const RESPONDENTS_MAX: usize = 64;
 /// The longest reply, which must fit a gossip frame.
@@ -161,11 +161,7 @@ impl Respondents {
         respondents.coverage.serving = nodes.len();
         for ((.., node), report, route) in nodes.into_iter().take(RESPONDENTS_MAX) {
             let name = report.name.clone();
-            if report.level < LEVEL_CONTENT {
-                respondents.record_missing(name, "it runs a release before 0.5");
-            } else {
-                respondents.waiting.insert(node, Respondent { name, route });
-            }
+            respondents.waiting.insert(node, Respondent { name, route });
         }
         respondents
     }

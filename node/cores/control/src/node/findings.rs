@@ -13,7 +13,7 @@ use crate::health::findings::{self, Inputs};
 use crate::health::notify::Outbox;
 use crate::host::Host;
 use crate::host::deviation::Deviation;
-use crate::report::{ChannelReport, Divergence, LEVEL_TARGETING, PodLoop, Report};
+use crate::report::{ChannelReport, Divergence, PodLoop, Report};
 use crate::timing::{FINDINGS_PERIOD, OVERLOAD_GRACE, REFUSAL_TTL};
 
 /// The overload score at which an overload begins, and that below which it ends.
@@ -125,6 +125,7 @@ impl Control {
         let own = Report {
             name: status.name.clone(),
             level: crate::report::LEVEL,
+            release: env!("CARGO_PKG_VERSION").to_owned(),
             channels: status.channels.iter().cloned().map(ChannelReport::from).collect(),
             deviations: served.filter_map(|name| Deviation::of(host, name, false)).collect(),
             loading: self.loading(host),
@@ -145,10 +146,6 @@ impl Control {
         status.awaits_games = BTreeSet::from_iter(awaited).into_iter().cloned().collect();
         let overrides: BTreeSet<_> = reports.iter().flat_map(|(_, one)| &one.overrides).collect();
         status.overrides = overrides.into_iter().cloned().collect();
-        let stopped = self.fleet.all().filter(|one| {
-            let may_return = (one.live.is_none() || one.is_leaving()) && !one.is_ephemeral;
-            may_return && one.report.as_ref().is_some_and(|report| report.level < LEVEL_TARGETING)
-        });
         let chain = |name| {
             let chain = replica.channel(name).into_iter().flat_map(|record| &record.chain);
             (name, chain.filter_map(|signed| Directive::decode(&signed.body).ok()).collect())
@@ -158,7 +155,6 @@ impl Control {
             status,
             leaders: self.leaders.settled(now),
             reports,
-            stopped_before_0_6: stopped.map(Member::name).collect(),
             records: replica.channels().map(chain).collect(),
             due: replica.channels().map(due).collect(),
             awaits_hosts: self.startup.discovery.awaits_any_host(),

@@ -35,7 +35,7 @@ use crate::host::Host;
 use crate::records::epoch;
 use crate::records::kill::{Kill, Kills, Register};
 use crate::report::details::Record;
-use crate::report::{LEVEL_CONTENT, LEVEL_SERVERS, Report};
+use crate::report::Report;
 use crate::rollout::{Gatekeeper, Leader, MetricGate, Rollouts};
 use crate::startup::Startup;
 use crate::startup::recovery::Start;
@@ -161,7 +161,7 @@ pub struct Control {
     /// Whether this node's games were in trouble then.
     had_game_trouble: bool,
     /// The last [`Input::Hosts`], [`Input::FormerMembers`] and [`Input::Aggregator`].
-    event_hosts: Option<Vec<Member>>,
+    event_hosts: Vec<Member>,
     former_members: BTreeSet<NodeId>,
     aggregator: Option<NodeId>,
     next_poll: Time,
@@ -221,7 +221,7 @@ impl Control {
             findings: Vec::new(),
             findings_at: Time::ZERO,
             had_game_trouble: false,
-            event_hosts: Some(Vec::new()),
+            event_hosts: Vec::new(),
             former_members: BTreeSet::new(),
             aggregator: None,
             next_poll: now,
@@ -391,13 +391,6 @@ impl Control {
         Respondents::choose(&self.fleet, (self.profile.node, &self.own), &request.channel, excluded)
     }
 
-    /// Returns the names of any members too old to support per-channel events, as of the last poll.
-    pub fn without_event_channels(&self) -> Option<String> {
-        let older: Vec<String> =
-            self.fleet.below(LEVEL_CONTENT).map(|member| member.name()).collect();
-        (!older.is_empty()).then(|| cairn_types::text::name_list(&older))
-    }
-
     /// Returns whether this node fires the timers while no leader is elected, as of the last poll: the
     /// controller with the lowest id, because only controllers hold all versions. Without one it is the
     /// lowest long-lived agent; an ephemeral one could not publish.
@@ -411,11 +404,6 @@ impl Control {
         !core.replica().config().is_ephemeral
             && controller.is_none()
             && long_lived.next().is_none_or(|lowest| own < lowest.node)
-    }
-
-    /// Returns whether a live controller runs a release before 0.7, as of the last poll.
-    pub fn has_controller_before_0_7(&self) -> bool {
-        self.fleet.below(LEVEL_SERVERS).any(|member| member.is_controller())
     }
 
     /// Returns whether a running rollout includes this node, as of the last report.

@@ -14,7 +14,7 @@ use crate::host::Host;
 use crate::host::channel;
 use crate::host::deviation::Deviation;
 use crate::report::{
-    Challenge, ChannelReport, ControllerReport, LEVEL, LEVEL_EXTENDED, LEVEL_LOSSES, LEVEL_SERVERS,
+    Challenge, ChannelReport, ControllerReport, LEVEL,
     LeaderReport, Report, SidecarReport, report_interval,
 };
 use crate::timing::{DETECTION_TIME, DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
@@ -29,8 +29,8 @@ const NAME_CHARS_MAX: usize = 64;
 /// The encodings of this node's report.
 #[derive(Debug)]
 pub(super) struct Encoded {
-    /// Whether they are for agents before 0.2.
-    is_legacy: bool,
+    /// Whether they have the size limit of a joining node.
+    is_joining: bool,
     record: Bytes,
     details: Bytes,
 }
@@ -135,6 +135,7 @@ impl Control {
             reinstated_keys: facts.reinstated_keys.clone(),
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
+            release: env!("CARGO_PKG_VERSION").to_owned(),
             knows_members: self.supplies_members(now),
             floor: self.startup.recovery.report(),
             truncated: false,
@@ -157,7 +158,6 @@ impl Control {
                 disagreements: self.disagreements.lasting.clone(),
                 may_aggregate: self.profile.role != NodeRole::Agent
                     && !facts.cannot_store()
-                    && self.fleet.supports(LEVEL_LOSSES)
                     && replica.others_count() < AGGREGATED_MEMBERS_MAX,
                 dialable: self.dialable.report(),
             },
@@ -254,12 +254,12 @@ impl Control {
         all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
     }
 
-    /// Returns whether this controller asks all nodes to gossip their details. Older agents do not relay them, and
-    /// after a canary's incident every node needs the counters to reach the leader's verdict.
+    /// Returns whether this controller asks all nodes to gossip their details. After a canary's incident,
+    /// every node needs the counters to reach the leader's verdict.
     fn needs_whole_reports(&self) -> bool {
         self.profile.role != NodeRole::Agent
             && !self.rollouts.is_empty()
-            && (self.rollouts.has_incident() || !self.fleet.supports(LEVEL_SERVERS))
+            && self.rollouts.has_incident()
     }
 
     /// Returns the controllers that get the details of reports. Outside rollouts counters change rarely, so there
@@ -276,13 +276,12 @@ impl Control {
 
     /// Replaces this node's report, and returns the inputs that publish it.
     fn set_report(&mut self, report: Report, replica: &Replica, now: Time) -> Vec<Effect> {
-        let is_legacy = self.startup.is_joining() || !self.fleet.supports(LEVEL_EXTENDED);
+        let is_joining = self.startup.is_joining();
         let is_new = std::mem::replace(&mut self.own, report) != self.own;
         let recipients = self.details_recipients(replica);
         let is_whole = recipients.is_empty()
-            || is_legacy
+            || is_joining
             || self.own.controller.needs_whole_reports
-            || !self.fleet.supports(LEVEL_SERVERS)
             || self
                 .fleet
                 .priority_reports()
@@ -294,9 +293,9 @@ impl Control {
             if self.profile.defects.truncate_reports.is_on() {
                 report.channels.truncate(1);
             }
-            Bytes::from(report.encode(is_legacy))
+            Bytes::from(report.encode(is_joining))
         };
-        let known = self.encoded.take().filter(|known| known.is_legacy == is_legacy);
+        let known = self.encoded.take().filter(|known| known.is_joining == is_joining);
         let (record, details) = known.map(|known| (known.record, known.details)).unzip();
         let record =
             record.filter(|_| !is_record_new).unwrap_or_else(|| encode(self.record.report()));
@@ -308,7 +307,7 @@ impl Control {
             Input::SetStatus(record.clone()),
             Input::SetStatusDetails { bytes: details.clone(), recipients },
         ];
-        self.encoded = Some(Encoded { is_legacy, record, details });
+        self.encoded = Some(Encoded { is_joining, record, details });
         inputs.map(Effect::Gossip).into()
     }
 }

@@ -5,13 +5,13 @@ use std::time::Duration;
 use cairn_core::Agent;
 use cairn_games::{CanaryStep, Snapshot};
 use cairn_gossip::Time;
-use cairn_types::liveness::{Liveness, Server, ServerState};
+use cairn_types::liveness::{Server, ServerState};
 
 use super::scans::{self, Scan};
 use super::{Control, NodeRole};
 use crate::host::Host;
 use crate::report::details::confirmation_delay;
-use crate::report::{LEVEL_EXTENDED, LEVEL_LOSSES, LEVEL_RUNS, Participation, report_interval};
+use crate::report::{Participation, report_interval};
 use crate::rollout::{
     Action, Agenda, Decision, Evidence, GateContext, Leader, Query, Reading, View,
 };
@@ -26,9 +26,6 @@ impl Control {
         now: Time,
     ) -> Vec<Participation> {
         let context = GateContext { core, host, fleet: &self.fleet, is_leaving, now };
-        let controllers =
-            self.fleet.priority_reports().filter(|(member, _)| member.is_controller());
-        let leader_level = controllers.map(|(_, report)| report.level).min().unwrap_or(u8::MAX);
         let mut parts = Vec::new();
         for channel in &self.profile.channels {
             let mut liveness = host.liveness(channel);
@@ -57,17 +54,7 @@ impl Control {
                     now,
                 );
             }
-            let for_older = (leader_level < LEVEL_RUNS).then(|| without_exit_statuses(&liveness));
-            let mut games = monitor.observe(
-                for_older.as_ref().unwrap_or(&liveness),
-                version,
-                step,
-                is_quarantined,
-                now,
-            );
-            if leader_level < LEVEL_LOSSES {
-                games.servers.hold_for_older_leader();
-            }
+            let mut games = monitor.observe(&liveness, version, step, is_quarantined, now);
             if let Some(version) = version {
                 let snapshot = Snapshot {
                     servers: &liveness.servers,
@@ -78,7 +65,7 @@ impl Control {
                 };
                 self.runs.counters.entry(channel.clone()).or_default().observe(&snapshot, now);
             }
-            // An SDK before 0.6 is connected, and reports neither progress nor exits.
+            // A game with `CAIRN_REPORT=off` is connected, and reports neither progress nor exits.
             games.servers.is_up |= step.is_some()
                 && !liveness.servers.iter().any(Server::is_running)
                 && host.usage(channel).is_some_and(|usage| !usage.games.is_empty());
@@ -162,8 +149,7 @@ impl Control {
         let mut decisions = self.leader.reapply(core.replica(), leads, now);
         if leads {
             self.observe(core, now);
-            let may_widen =
-                self.fleet.supports(LEVEL_EXTENDED) && !self.profile.defects.wait_forever.is_on();
+            let may_widen = !self.profile.defects.wait_forever.is_on();
             decisions.extend(Leader::lead(
                 core.replica(),
                 &self.rollouts,
@@ -212,11 +198,3 @@ impl Control {
     }
 }
 
-/// Returns the view for a leader before 0.8. It reads no counts, so it would pass a server that keeps exiting with 0.
-fn without_exit_statuses(liveness: &Liveness) -> Liveness {
-    let mut liveness = liveness.clone();
-    for server in liveness.servers.iter_mut().filter(|server| server.has_exit_status) {
-        server.state = ServerState::Ended;
-    }
-    liveness
-}

@@ -15,13 +15,13 @@ use cairn_types::status::{ChannelStatus, Status};
 use cairn_types::traffic::Usage;
 
 use super::{Control, NodeRole};
-use crate::admission::{ChannelView, OlderNode};
+use crate::admission::ChannelView;
 use crate::fleet::supply;
 use crate::fleet::{Member, members};
 use crate::health::blockers;
 use crate::host::Host;
 use crate::host::channel;
-use crate::report::{LEVEL, LEVEL_GAMES, LEVEL_REQUESTS, LEVEL_RUNS, LEVEL_SERVERS, Report};
+use crate::report::Report;
 use crate::startup::recovery::Start;
 use crate::timing::AHEAD_GRACE;
 
@@ -77,9 +77,6 @@ impl Control {
             blockers: self.blockers(core, host, now),
             ..base
         };
-        status.coordinator.checks_games = !self.fleet.below(LEVEL_GAMES).any(Member::is_controller);
-        let older = self.fleet.below(LEVEL_REQUESTS).filter(|member| member.is_controller());
-        status.coordinator.controllers_before_0_11 = Some(older.map(Member::name).collect());
         status.members.extend(self.startup.discovery.missing_members(waited));
         status.findings.extend(not_durable);
         self.add_findings(&mut status, core.replica(), host, now);
@@ -247,9 +244,7 @@ impl Control {
             let publishers = referenced
                 .iter()
                 .filter_map(|one| Some((one.version.clone(), replica.head(&one.digest)?.key)));
-            // Older members accept only a new chain after such a record.
-            let is_revoked = replica.revoked(channel).is_some()
-                || (replica.has_revoked_head(channel) && !self.fleet.supports(LEVEL_SERVERS));
+            let is_revoked = replica.revoked(channel).is_some();
             ChannelView {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),
@@ -261,17 +256,6 @@ impl Control {
                     .into_iter()
                     .chain(self.fleet.serving(channel).map(Member::name))
                     .collect(),
-                older_nodes: self
-                    .fleet
-                    .below(LEVEL)
-                    .filter_map(|member| OlderNode::of(member, channel))
-                    .collect(),
-                has_node_before_0_8: self
-                    .fleet
-                    .all()
-                    .filter(|member| member.live.is_some() || !member.is_ephemeral)
-                    .filter_map(|member| member.report.as_ref())
-                    .any(|report| report.level < LEVEL_RUNS),
                 available: stored.iter().copied().chain(served).collect(),
                 fetching: fetching.clone(),
                 foreign: foreign.map(|head| head.bundle.digest).collect(),
@@ -326,26 +310,6 @@ impl Control {
         self.kill_progress(host, channel, now)
     }
 
-    /// Returns some of a channel's agents and games that keep the overrides of a killed parameter.
-    fn without_param_kills(&self, host: &dyn Host, channel: &str) -> Vec<String> {
-        let games = |node: &str, usage: &Usage| -> Vec<String> {
-            let old = usage.games.iter().filter(|one| one.ignores_param_kills());
-            old.map(|one| format!("{} ({}) on {node}", one.program, one.sdk)).collect()
-        };
-        let mut all =
-            host.usage(channel).map(|own| games(&self.own.name, &own)).unwrap_or_default();
-        for report in self.fleet.serving(channel).filter_map(|one| one.report.as_deref()) {
-            all.extend((report.level < LEVEL_SERVERS).then(|| format!("agent {}", report.name)));
-            let usage = report.usage.iter().filter(|usage| usage.channel == channel);
-            all.extend(usage.flat_map(|usage| games(&report.name, usage)));
-        }
-        if let more @ 1.. = all.len().saturating_sub(BEHIND_SHOWN_MAX) {
-            all.truncate(BEHIND_SHOWN_MAX);
-            all.push(format!("{more} more"));
-        }
-        all
-    }
-
     fn kill_progress(&self, host: &dyn Host, channel: Option<&str>, now: Time) -> Vec<KillStatus> {
         let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
         let loading = self.loading(host);
@@ -375,7 +339,7 @@ impl Control {
                 confirmed: nodes.len() - behind.clone().count(),
                 nodes: nodes.len(),
                 behind: behind.take(BEHIND_SHOWN_MAX).collect(),
-                ignored_by: kill.param().map(|_| self.without_param_kills(host, &kill.channel)),
+                ignored_by: kill.param().map(|_| Vec::new()),
                 ..kill
             }
         };

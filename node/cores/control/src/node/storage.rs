@@ -14,7 +14,6 @@ use crate::fleet::members;
 use crate::fleet::supply::Step;
 use crate::health::durability::{self, Context};
 use crate::host::{Facts, Host};
-use crate::report::{LEVEL_ARCHIVE, LEVEL_EXTENDED};
 use crate::startup::recovery::Records;
 use crate::timing::FLEET_ID_DELAY;
 
@@ -145,15 +144,14 @@ impl Control {
         }
     }
 
-    /// Returns the recovery floor for the next decision. Agents before 0.2 reject a bridge's directive that
-    /// skips generations.
+    /// Returns the recovery floor for the next decision.
     pub(super) fn recovery_floor(&mut self, replica: &Replica, now: Time) -> u64 {
         // An agent may know of a restore that happened while this controller was absent.
         let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
         self.startup.observe_floors(reports, Records::Unknown, now);
         self.observe_recovery(replica, now);
         let is_disabled =
-            self.profile.defects.reuse_generations.is_on() || !self.fleet.supports(LEVEL_EXTENDED);
+            self.profile.defects.reuse_generations.is_on();
         if is_disabled { 0 } else { self.startup.recovery.floor() }
     }
 
@@ -212,10 +210,7 @@ impl Control {
         self.anonymous_since.filter(|since| now.since(*since) >= FLEET_ID_DELAY)?;
         // Several embedded controllers have no common store, so the one with the lowest id decides.
         let mut lower_ids = self.fleet.active().filter(|member| member.node < self.profile.node);
-        let is_first = !lower_ids.any(|member| {
-            member.is_controller()
-                && member.report.as_ref().is_some_and(|report| report.level >= LEVEL_ARCHIVE)
-        });
+        let is_first = !lower_ids.any(|member| member.is_controller());
         is_first.then_some(Effect::CreateFleetId)
     }
 }

@@ -157,13 +157,6 @@ pub fn countersign(
     Some(ChannelRecord { chain: record.chain.iter().map(valid).collect::<Option<_>>()? })
 }
 
-/// Returns whether a directive depends on a scoped key, which agents before 0.2 do not accept.
-pub fn is_scoped(keys: &impl Keys, signed: &SignedDirective) -> bool {
-    let Ok(directive) = Directive::decode(&signed.body) else { return false };
-    let delegator = directive.delegation.map(|proof| proof.policy.key);
-    delegator.iter().chain([&signed.key]).any(|key| keys.scope(key).is_some())
-}
-
 /// Verifies that a key authorized to roll back signed a receipt, and returns the receipt's register.
 pub fn receipt(keys: &impl Keys, notice: &Notice) -> Result<NoticeInfo, Fault> {
     let (receipt, signed) = Receipt::decode(notice)?;

@@ -1,13 +1,10 @@
 //! A report's encoding: a format byte, the [positional] fields, and the [tagged] entries.
 
-use cairn_gossip::status::LEGACY_STATUS_BYTES_MAX;
 use cairn_types::status::NO_CHANNEL;
 
 use super::{Report, positional, tagged};
 
 pub(super) const FORMAT: u8 = 1;
-/// An older agent's report this close to the size limit may have omitted channels without flagging it.
-const LEGACY_MARGIN_BYTES: usize = 128;
 
 impl Report {
     /// Encodes the report without a size limit. It is left unchanged, and is mutable only because reading
@@ -24,8 +21,6 @@ impl Report {
         let (mut report, entries) = positional::read(bytes.strip_prefix(&[FORMAT])?)?;
         tagged::read(&mut report, entries);
         report.channels.retain(|served| served.channel != NO_CHANNEL);
-        report.truncated |=
-            report.level == 0 && bytes.len() + LEGACY_MARGIN_BYTES > LEGACY_STATUS_BYTES_MAX;
         Some(report)
     }
 }

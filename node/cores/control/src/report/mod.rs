@@ -7,15 +7,15 @@
 //! | `positional` | the frozen first part of the encoding |
 //! | `tagged` | the entries after it: **a new field is one line there** |
 //! | `size` | what an oversized report drops; a new list or text needs a place in that order |
-//! | `level` | what each release can do |
+//! | `release` | the release of Cairn that the node runs |
 //!
 //! `node/reporting.rs` fills in the fields.
 
 mod codec;
 pub(crate) mod details;
 mod field;
-mod level;
 mod positional;
+mod release;
 mod roles;
 pub(crate) mod settings;
 mod size;
@@ -41,8 +41,8 @@ use cairn_types::status::{
 use cairn_types::traffic::Usage;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::level::*;
 pub(crate) use self::positional::take_or_default;
+pub(crate) use self::release::LEVEL;
 pub(crate) use self::roles::{
     Challenge, ControllerReport, GateHold, LeaderReport, PodLoop, SidecarReport, StepTraffic,
     StorageReport,
@@ -61,8 +61,10 @@ pub(crate) struct Report {
     pub(crate) name: String,
     /// The gossip address.
     pub(crate) addr: String,
-    /// 0 before release 0.2; see [`LEVEL`].
+    /// See [`LEVEL`].
     pub(crate) level: u8,
+    /// The release number, such as `0.12.0`. Release 0.11 states none; see [`Report::release`].
+    pub(crate) release: String,
     /// Empty if the node has no zone.
     pub(crate) zone: String,
     /// `None` if labels are not reported.
@@ -81,17 +83,17 @@ pub(crate) struct Report {
 
     // The process and its host.
     pub(crate) is_leaving: bool,
-    /// The previous process ended without a graceful stop. Not reported before 0.5.1.
+    /// The previous process ended without a graceful stop.
     pub(crate) follows_crash: bool,
     /// The node refuses events and versions, because its disk is full or hung.
     pub(crate) disk_full: bool,
-    /// The cause of `disk_full` is a hung disk. Not reported before 0.7.
+    /// The cause of `disk_full` is a hung disk.
     pub(crate) disk_hung: bool,
-    /// The node has run late for a while. Not reported before 0.7, like `diverged`.
+    /// The node has run late for a while.
     pub(crate) is_overloaded: bool,
-    /// See [`Replica::freezes_count`]. Not reported before 0.8.
+    /// See [`Replica::freezes_count`].
     pub(crate) freezes_count: u32,
-    /// See [`Facts::clock_offset_ms`](crate::Facts::clock_offset_ms). Not reported before 0.11, like the next field.
+    /// See [`Facts::clock_offset_ms`](crate::Facts::clock_offset_ms).
     pub(crate) clock_offset_ms: i64,
     /// The expiry, in seconds since the Unix epoch, of each certificate that is due for renewal, by its setting.
     pub(crate) expiring_certificates: BTreeMap<String, u64>,
@@ -125,15 +127,15 @@ pub(crate) struct Report {
     /// The connected games and used triggers of each channel.
     pub(crate) usage: Vec<Usage>,
     pub(crate) games: Vec<GameHealth>,
-    /// The node's runs, by channel. Not reported before 0.8.
+    /// The node's runs, by channel.
     pub(crate) runs: BTreeMap<String, Runs>,
     /// By channel. It is not rate-limited, so the report that confirms a change also shows the games that lack it.
     pub(crate) loading: BTreeMap<String, Loading>,
     pub(crate) game_zones: Vec<String>,
     /// Set while a long-lived node stops: the channels whose games still run, each with the digest of its kill
-    /// switches. Not reported before 0.9.
+    /// switches.
     pub(crate) running_games: BTreeMap<String, u64>,
-    /// Those of these channels whose games an SDK or a probe shows. Not reported before 0.10, like the next two.
+    /// Those of these channels whose games an SDK or a probe shows.
     pub(crate) observed_games: BTreeSet<String>,
     /// By channel.
     pub(crate) stranded_games: BTreeMap<String, StrandedGames>,
@@ -152,7 +154,7 @@ pub(crate) struct Report {
 /// A node's [recovery floor](crate::startup::recovery).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Floor {
-    /// The node has no floor yet, or runs a release before 0.6.
+    /// The node has no floor yet.
     #[default]
     Unknown,
     /// A controller presumes a restore, and waits for a node with a settled floor.
@@ -219,24 +221,19 @@ pub(crate) struct Participation {
     /// Successful evaluations in `step`, up to the minimum that the plan requires.
     #[serde(skip)]
     pub(crate) evaluations: u32,
-    /// Empty before release 0.6.
     #[serde(skip)]
     pub(crate) measured: Measurements,
-    /// Empty before release 0.7, like `lengths`.
     #[serde(skip)]
     pub(crate) servers: Servers,
     #[serde(skip)]
     pub(crate) lengths: Lengths,
-    /// Not reported before 0.8.
     #[serde(skip)]
     pub(crate) integrity: Integrity,
-    /// Not reported before 0.10.
     #[serde(skip)]
     pub(crate) requests: RequestCounts,
-    /// Not reported before 0.10.
     #[serde(skip)]
     pub(crate) uptimes: Uptimes,
-    /// The `requests` by program. Not reported before 0.11.
+    /// The `requests` by program.
     #[serde(skip)]
     pub(crate) services: BTreeMap<String, ServiceCounts>,
 }
@@ -312,16 +309,12 @@ impl Report {
         self.channels.iter().find(|served| served.channel == channel)
     }
 
-    /// Returns the channels whose games a stopped node has left running, each with a digest of the kill switches.
-    /// Before 0.9 that digest covers all channels, and only games with an SDK are known.
+    /// Returns the channels whose games a stopped node has left running, each with the digest of its kill switches.
     pub(crate) fn games_left_running(&self) -> impl Iterator<Item = (&String, u64)> {
-        let is_older = self.is_leaving && self.level < LEVEL_LOSSES;
-        let connected = self.usage.iter().filter(move |usage| is_older && !usage.games.is_empty());
-        let reported = self.running_games.iter().map(|(channel, kills)| (channel, *kills));
-        reported.chain(connected.map(|usage| (&usage.channel, self.kills)))
+        self.running_games.iter().map(|(channel, kills)| (channel, *kills))
     }
 
-    /// Returns whether an SDK or a probe showed such games. Before 0.10 only those of an SDK are known.
+    /// Returns whether an SDK or a probe showed such games.
     pub(crate) fn has_observed_games(&self, channel: &str) -> bool {
         self.observed_games.contains(channel)
             || self.usage.iter().any(|usage| usage.channel == channel && !usage.games.is_empty())

@@ -7,10 +7,10 @@
 use cairn_merkle::decode;
 use serde::de::DeserializeOwned;
 
+use super::Report;
 use super::field::{Field, Visitor, append};
-use super::{LEVEL_GAMES, Report};
 
-/// Visits the fields of release 0.5.1 that follow the name and the channels.
+/// Visits the first fields that follow the name and the channels.
 fn base_fields(report: &mut Report, visitor: &mut impl Visitor<&'static str>) {
     visitor.field("reachability", &mut report.reachability);
     visitor.field("rollouts", &mut report.rollouts);
@@ -36,7 +36,7 @@ fn base_fields(report: &mut Report, visitor: &mut impl Visitor<&'static str>) {
     visitor.field("follows_crash", &mut report.follows_crash);
 }
 
-/// Visits the fields that every report has from [`LEVEL_GAMES`] on.
+/// Visits the fields that every report has after those.
 fn game_fields(report: &mut Report, visitor: &mut impl Visitor<&'static str>) {
     visitor.column("measured", &mut report.rollouts, |part| &mut part.measured);
     visitor.field("games", &mut report.games);
@@ -76,9 +76,6 @@ pub(super) fn write(report: &mut Report, has_entries: bool) -> Vec<u8> {
     let mut writer = Writer::default();
     append(&mut writer.bytes, &(&report.name, &report.channels));
     base_fields(report, &mut writer);
-    if report.level < LEVEL_GAMES && !has_entries {
-        return writer.bytes;
-    }
     game_fields(report, &mut writer);
     writer.needed_bytes = writer.bytes.len();
     optional_fields(report, &mut writer);

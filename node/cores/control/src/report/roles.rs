@@ -24,11 +24,11 @@ pub(crate) struct ControllerReport {
     /// Nodes must gossip their [details](super::details) too.
     pub(crate) needs_whole_reports: bool,
     pub(crate) pod_loops: Vec<PodLoop>,
-    /// The verdict of the fleet's runs on each channel's version. Not reported before 0.8, like the fields below.
+    /// The verdict of the fleet's runs on each channel's version.
     pub(crate) verdicts: BTreeMap<String, Verdict>,
     pub(crate) fingerprints: Option<Fingerprints>,
     pub(crate) disagreements: Disagreements,
-    /// Whether every member can send its statuses through this controller. Not reported before 0.9, like `dialable`.
+    /// Whether every member can send its statuses through this controller.
     pub(crate) may_aggregate: bool,
     /// The addresses of lost hosts at which this controller can dial a live one.
     pub(crate) dialable: Vec<String>,

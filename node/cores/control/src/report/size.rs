@@ -1,7 +1,6 @@
 //! Fits a report into a status record.
 //!
-//! Agents before 0.2 drop reports above 1 KiB. While one of them is a member, a node with many channels omits
-//! some and marks its report as incomplete.
+//! A joining node is limited to 1 KiB, so one with many channels omits some and marks its report as incomplete.
 
 use cairn_gossip::status::{LEGACY_STATUS_BYTES_MAX, STATUS_BYTES_MAX};
 use cairn_types::status::{CHECK_CODE, NO_CHANNEL, Rejection, TEMPLATE_CODE, is_reload_fault};
@@ -15,11 +14,11 @@ const REASON_CHARS_MAX: usize = 160;
 const OUTPUT_CHARS_MAX: usize = 400;
 
 impl Report {
-    /// Encodes the report, within 1 KiB if `is_legacy`. An oversized report drops labels, reason texts, games
+    /// Encodes the report, within 1 KiB if `is_joining`. An oversized report drops labels, reason texts, games
     /// and relayed failures first, then channels. Channels with a failure or a rollout are dropped last. The
     /// regular limit fits all 64 channels that a node may have.
-    pub(crate) fn encode(mut self, is_legacy: bool) -> Vec<u8> {
-        let bytes_max = if is_legacy { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
+    pub(crate) fn encode(mut self, is_joining: bool) -> Vec<u8> {
+        let bytes_max = if is_joining { LEGACY_STATUS_BYTES_MAX } else { STATUS_BYTES_MAX };
         self.shorten_reasons(REASON_CHARS_MAX, OUTPUT_CHARS_MAX);
         if self.channels.is_empty() {
             self.channels.push(ChannelReport::idle(NO_CHANNEL));

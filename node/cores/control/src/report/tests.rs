@@ -135,7 +135,7 @@ fn reports_of_earlier_and_later_releases_decode() {
 }
 
 #[test]
-fn only_older_agents_see_a_placeholder_for_no_channels() {
+fn the_placeholder_for_no_channels_is_sent_and_never_shown() {
     let report = Report { level: LEVEL, ..Report::default() };
     let bytes = report.clone().encode(false);
     let (_, older): (String, Vec<ChannelReport>) = postcard::from_bytes(&bytes[1..]).unwrap();
@@ -159,7 +159,7 @@ fn all_channels_fit_even_with_the_longest_names_and_reasons() {
 }
 
 #[test]
-fn legacy_report_keeps_failures_and_is_marked_truncated() {
+fn a_joining_nodes_report_keeps_failures_and_is_marked_truncated() {
     let bytes = report(64, 8).encode(true);
     assert!(bytes.len() <= LEGACY_STATUS_BYTES_MAX);
     let decoded = Report::decode(&bytes).unwrap();
@@ -168,12 +168,3 @@ fn legacy_report_keeps_failures_and_is_marked_truncated() {
     assert!(decoded.deviations[0].is_pinned_canary);
 }
 
-#[test]
-fn a_nearly_full_report_of_an_older_agent_may_be_truncated() {
-    let older = |count| {
-        let Report { name, channels, .. } = report(count, 8);
-        Report::decode(&postcard::serialize_with_flavor(&(name, channels), vec![FORMAT]).unwrap())
-            .unwrap()
-    };
-    assert!(!older(10).truncated && older(21).truncated);
-}

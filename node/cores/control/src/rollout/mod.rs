@@ -18,7 +18,7 @@
 //! | `leader` | the directive that carries out that verdict |
 //!
 //! The leader stores failures and totals with the coordinator. Nodes also relay the failures that they
-//! observed, for leaders of release 0.5 and for failures that occur while there is no leader.
+//! observed, for failures that occur while there is no leader.
 
 mod facts;
 mod gates;

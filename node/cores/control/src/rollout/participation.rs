@@ -17,7 +17,7 @@ use super::own_requests::OwnRequests;
 use super::{Identity, identity};
 use crate::fleet::Fleet;
 use crate::host::Host;
-use crate::report::{LEVEL_GAMES, Participation, report_interval};
+use crate::report::{Participation, report_interval};
 use crate::timing::PROGRESS_EXPECTED;
 
 /// A canary with fewer evaluations on the baseline is compared with the other nodes instead. A guess: a sample of
@@ -247,8 +247,7 @@ impl LocalState {
         }
     }
 
-    /// Returns the first gate that fails. Errors are left to the leader if this node has no baseline, unless
-    /// the leader may run an earlier release, which would ignore them.
+    /// Returns the first gate that fails. Errors are left to the leader if this node has no baseline.
     fn failed_gate(
         &mut self,
         context: &GateContext<'_>,
@@ -258,8 +257,7 @@ impl LocalState {
     ) -> Option<Rejection> {
         let reported = self.reported.errors.take().filter(|_| !is_due);
         let failed = context.host.failed_gate(channel, rollout)?;
-        let mut controllers = context.fleet.priority_reports().filter(|one| one.0.is_controller());
-        if failed.code != ERROR_GATE || controllers.any(|(_, report)| report.level < LEVEL_GAMES) {
+        if failed.code != ERROR_GATE {
             return Some(failed);
         }
         let counts = context.host.error_rates(channel);

@@ -19,7 +19,7 @@ use crate::report::{ChannelReport, LEVEL, Participation, Report};
 
 /// Returns a host's report at the end of `timeline`, which has a symbol for the state of its servers in each second:
 ///
-/// - `.` all are up, `v` one has vanished, `1` has exited with 1, `h` hangs, `o` has vanished under an older agent
+/// - `.` all are up, `v` one has vanished, `1` has exited with 1, `h` hangs, `o` a probed one has vanished
 /// - `g` one is gone since another version, `G` the last of its program is, `e` one is gone since an earlier attempt
 /// - `b` one has vanished on the baseline in this attempt, `B` in an earlier one
 fn report(directive: &Directive, is_canary: bool, timeline: &str, nonce: Option<u64>) -> Report {

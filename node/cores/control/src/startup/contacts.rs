@@ -7,7 +7,7 @@ use cairn_gossip::{Address, NodeId, Replica};
 
 const PEERS_MAX: usize = 3;
 const CONTROLLERS_MAX: usize = 5;
-/// The line before the controllers, which releases before 0.9 skip.
+/// The line before the controllers.
 const CONTROLLERS_HEADING: &str = "controllers";
 
 pub type Contact = (NodeId, Address);

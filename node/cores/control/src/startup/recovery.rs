@@ -9,7 +9,7 @@
 //! withdraws that if it meets a *survivor*: a node whose floor is settled. Only controllers store the floor, so
 //! neither a new agent nor one that was powered off is a survivor.
 
-use crate::report::{Floor, LEVEL_GAMES, Report};
+use crate::report::{Floor, Report};
 
 /// The floor counts ticks since 2025. No channel sustains one generation per tick.
 const ORIGIN_MS: u64 = 1_735_689_600_000;
@@ -98,10 +98,6 @@ impl Recovery {
             match report.floor {
                 Floor::Settled(floor) => self.settle(floor),
                 Floor::Presumed(floor) => self.presumed = self.presumed.max(floor.min(FLOOR_MAX)),
-                // An upgrade adds controllers beside older ones, which report no floor.
-                Floor::Unknown if report.level < LEVEL_GAMES && report.reachability.is_some() => {
-                    self.settle(0)
-                }
                 Floor::Unknown => {}
             }
         }
@@ -158,7 +154,7 @@ impl Recovery {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{LEVEL, Reachability};
+    use crate::report::LEVEL;
 
     fn started(start: Start, seconds: u64) -> Recovery {
         let mut recovery = Recovery::new(start);
@@ -228,16 +224,6 @@ mod tests {
         let late = started(Start::Resumed { floor: 0 }, 4);
         exchange(&mut first, &[&late], Records::Present, true);
         assert_eq!(first.take_unsaved(), Some(FLOOR_MIN + 20));
-    }
-
-    #[test]
-    fn an_older_controller_is_a_survivor_and_an_older_agent_is_not() {
-        for (reachability, floor) in [(Some(Reachability::default()), 0), (None, FLOOR_MIN)] {
-            let mut node = started(Start::Blank, 0);
-            let older = Report { level: LEVEL_GAMES - 1, reachability, ..Report::default() };
-            node.observe([&older].into_iter(), Records::Present);
-            assert_eq!(node.floor(), floor);
-        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub struct GameHealth {
     pub problem: Option<String>,
     /// A failure signal, or a game that is hung or gone.
     pub warning: Option<String>,
-    /// Encoded separately, and not reported before 0.8.
+    /// Encoded separately.
     #[serde(skip)]
     pub codes: TroubleCodes,
 }
@@ -50,15 +50,8 @@ pub struct TroubleCodes {
 impl GameHealth {
     /// Returns the problem and the warning, each with its kind.
     pub fn troubles(&self) -> impl Iterator<Item = (Trouble, &str)> {
-        use Trouble::{CrashLoop, Gone, Hung, ProbeFailing, Signal};
-        let problem = self.problem.as_deref().map(|text| {
-            let of_older = || Trouble::of_older(text, &[ProbeFailing]).unwrap_or(CrashLoop);
-            (self.codes.problem.unwrap_or_else(of_older), text)
-        });
-        let warning = self.warning.as_deref().map(|text| {
-            let of_older = || Trouble::of_older(text, &[Hung, Gone]).unwrap_or(Signal);
-            (self.codes.warning.unwrap_or_else(of_older), text)
-        });
+        let problem = self.codes.problem.zip(self.problem.as_deref());
+        let warning = self.codes.warning.zip(self.warning.as_deref());
         problem.into_iter().chain(warning)
     }
 }
@@ -74,12 +67,7 @@ pub enum Trouble {
 }
 
 impl Trouble {
-    /// Recognizes one of `kinds` in the text of an agent that sends no codes.
-    fn of_older(text: &str, kinds: &[Trouble]) -> Option<Trouble> {
-        kinds.iter().copied().find(|kind| text.starts_with(kind.text()))
-    }
-
-    /// Returns the start of its text in a report. It cannot change, because release 0.7 takes the kind from it.
+    /// Returns the start of its text in a report.
     pub fn text(self) -> &'static str {
         match self {
             Trouble::ProbeFailing => "the health probe fails",

@@ -52,7 +52,7 @@ impl Adoption {
     }
 }
 
-/// The sum of one agent's requests during a rollout. It is all that release 0.10 reports and reads.
+/// The sum of one agent's requests during a rollout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestCounts {
     /// On the new version, in this attempt.

@@ -103,11 +103,8 @@ impl Probe {
     }
 
     /// Ends the run at the agent's shutdown. A sidecar is often stopped before a probe shows the crash.
-    /// Leaders before 0.7 count every such ending as a crash.
-    pub fn stop(&mut self, has_older_leader: bool) {
-        if !has_older_leader || self.server.state != ServerState::Up {
-            self.server.state = ServerState::Ended;
-        }
+    pub fn stop(&mut self) {
+        self.server.state = ServerState::Ended;
     }
 
     /// Returns the last error, if the probe keeps failing.
@@ -141,7 +138,7 @@ mod tests {
         for step in script.chars() {
             match step {
                 'v' => version.0[0] += 1,
-                '.' => probe.stop(false),
+                '.' => probe.stop(),
                 _ => {
                     now = now.plus(Duration::from_secs(1));
                     let result = if step == '+' { Ok(()) } else { Err("failed".to_owned()) };

@@ -43,40 +43,12 @@ pub struct Servers {
     pub holds: BTreeMap<Hold, String>,
     /// The server with the most replacements that have ended early in succession, and those runs.
     pub streak: Option<(String, Tally)>,
-    /// The servers with an SDK, by program. Encoded separately, and not reported before 0.9.
+    /// The servers with an SDK, by program. Encoded separately.
     #[serde(skip)]
     pub programs: BTreeMap<String, Presence>,
 }
 
 impl Servers {
-    /// Derives the servers of an agent before 0.7, which reports on all of them together.
-    pub fn of_older(Measurements { canary, baseline, state, .. }: &Measurements) -> Servers {
-        let name = || "a game".to_owned();
-        let hold = match state {
-            GameState::Missing => Some(Hold::Ended),
-            GameState::Silent => Some(Hold::Hung),
-            _ => None,
-        };
-        let is_on_baseline = *canary == Tally::default() && baseline.game_ms > 0;
-        Servers {
-            count: (*state != GameState::Absent || is_on_baseline).into(),
-            hung_count: (hold == Some(Hold::Hung)).into(),
-            is_up: *state == GameState::Running || is_on_baseline,
-            is_partly_reloaded: false,
-            holds: hold.map(|hold| (hold, name())).into_iter().collect(),
-            streak: canary.exits.checked_sub(1).map(|exits| (name(), Tally { exits, ..*canary })),
-            programs: BTreeMap::new(),
-        }
-    }
-
-    /// Lets every server that a rollback has left gone hold the step. A leader before 0.9 does not read `programs`.
-    pub fn hold_for_older_leader(&mut self) {
-        let mut gone = self.programs.iter().filter(|(_, presence)| {
-            presence.is_missed || presence.lost_earlier > 0 && !presence.may_be_match
-        });
-        self.holds.extend(gone.next().map(|(name, _)| (Hold::Inherited, name.clone())));
-    }
-
     pub fn state(&self) -> GameState {
         let has = |hold| self.holds.contains_key(&hold);
         match self.count {
@@ -89,7 +61,7 @@ impl Servers {
     }
 }
 
-/// The summary of [`Servers`] that the evidence stores, and that leaders of release 0.6 read.
+/// The summary of [`Servers`] that the evidence stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GameState {
     #[default]

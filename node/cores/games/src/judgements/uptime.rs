@@ -91,7 +91,7 @@ mod tests {
             (&["match:arena=12"], "match:arena=90", false),
             (&["arena=12"], "lobby=90 lobby=90 arena=9", false),
             (&["zone=12 arena=30"], "zone=90 arena=9", true),
-            // An agent before 0.10 reports no servers.
+            // An oversized report has no servers.
             (&[""], "zone=90", false),
         ] {
             let mut gate = UptimeGate::default();

@@ -70,6 +70,9 @@ pub struct MemberStatus {
     pub node: String,
     /// The display name, once the peer has reported.
     pub name: Option<String>,
+    /// The peer's release of Cairn, such as `0.12`. Absent until it has reported, and if it is older than 0.11.
+    #[serde(default)]
+    pub release: Option<String>,
     /// The zone of the peer's games, if set.
     pub zone: Option<String>,
     /// The peer's labels; absent if it has not reported them.
@@ -80,13 +83,12 @@ pub struct MemberStatus {
     /// Whether the peer is a controller; false until it has reported.
     #[serde(default = "yes")]
     pub controller: bool,
-    /// Whether the peer runs with `--ephemeral`, and so is not expected to return once it is down. Agents
-    /// before 0.7 omit it.
+    /// Whether the peer runs with `--ephemeral`, and so is not expected to return once it is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ephemeral: Option<bool>,
-    /// The URL of the peer's API, if it is a controller of release 0.3 or later.
+    /// The URL of the peer's API, if it is a controller.
     pub api: Option<String>,
-    /// The last known gossip address. Empty for a down peer whose release did not report one.
+    /// The last known gossip address. Empty for a down peer that never reported.
     #[serde(default)]
     pub addr: String,
     #[serde(default)]
@@ -108,7 +110,7 @@ pub struct MemberStatus {
     /// The peer's channels, as it last reported them; see [`MemberStatus::has_reported`].
     #[serde(default)]
     pub channels: Vec<MemberChannel>,
-    /// Whether `channels` may be incomplete. That happens only while agents before 0.2 are members.
+    /// Whether `channels` may be incomplete. That happens only while the peer joins.
     #[serde(default)]
     pub channels_truncated: bool,
     /// The peer's last reported [`Status::secrets`](super::Status::secrets).

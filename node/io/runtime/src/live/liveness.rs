@@ -18,7 +18,7 @@ const REPORTS_IN_FLIGHT: Duration = Duration::from_secs(1);
 /// A process, or a connection that is a process of its own.
 type Process = Result<u64, u64>;
 
-/// The connections that report activity. Older SDKs never do, so their liveness is not checked.
+/// The connections that report activity. Those with `CAIRN_REPORT=off` never do, so their liveness is not checked.
 #[derive(Default)]
 pub(super) struct LivenessTracker {
     readers: BTreeMap<u64, Reader>,

@@ -232,8 +232,8 @@ impl State {
         });
         let mut games: Vec<Games> = groups.collect();
         if games.len() > GROUPS_MAX {
-            // `kill --param` must learn of the games that ignore it.
-            games.sort_by_key(|group| (group.stuck_on.is_none(), !group.ignores_param_kills()));
+            // The findings name the games that are stuck or have an earlier SDK.
+            games.sort_by_key(|group| (group.stuck_on.is_none(), group.release().is_none(), group.release()));
             let count = games.drain(GROUPS_MAX..).map(|group| group.count).sum();
             games.push(Games {
                 program: OTHER.to_owned(),

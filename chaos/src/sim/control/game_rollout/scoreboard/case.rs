@@ -23,10 +23,6 @@ pub(super) enum Program {
     /// As `Service`, but each worker ends after some requests and is replaced, as with gunicorn's `--max-requests`.
     /// It lasts less than a bake time.
     Recycled,
-    /// As `Service`. All agents but one canary's are of release 0.10, and so report only the sum of their requests.
-    OldAgent,
-    /// As `Service`, with the SDK of release 0.10, which reports no durations and no clients that leave.
-    OldSdk,
 }
 
 /// The fleet and the first step.
@@ -215,7 +211,7 @@ impl Program {
     }
 
     pub(super) fn serves_requests(self) -> bool {
-        matches!(self, Program::Service | Program::Recycled | Program::OldAgent | Program::OldSdk)
+        matches!(self, Program::Service | Program::Recycled)
     }
 }
 
@@ -349,12 +345,8 @@ impl Case {
             (Unready, MinRequests),
         ];
         cases.extend(pairs.map(|(harm, incident)| Case { harm, incident, ..service }));
-        let seeded = cases
-            .into_iter()
-            .flat_map(|case| (0..SERVICE_SEEDS).map(move |seed| Case { seed, ..case }));
-        let older = [Program::OldAgent, Program::OldSdk]
-            .map(|program| with_common_faults(Case { program, ..service }));
-        seeded.chain(older.concat()).collect()
+        let seeded = |case| (0..SERVICE_SEEDS).map(move |seed| Case { seed, ..case });
+        cases.into_iter().flat_map(seeded).collect()
     }
 
     /// Returns whether the pipeline has `--max-slowdown 3x`. Only the first seed of a healthy service goes without, so
@@ -465,9 +457,7 @@ impl Case {
             Program::Supervised
             | Program::Unsupervised
             | Program::Probed
-            | Program::Service
-            | Program::OldAgent
-            | Program::OldSdk => Exit::Signal,
+            | Program::Service => Exit::Signal,
         };
         Case { program, place, exit, incident: Incident::None, harm: Harm::None, seed: 0 }
     }

@@ -148,13 +148,7 @@ impl Seat {
             Role { is_shop: self.is_shop, harm: frame.exposure.map_or(Harm::None, |_| self.harm) };
         let (requests, is_stalled) = process.service.run_frame(role, frame, &mut self.rng);
         process.hung_at = is_stalled.then(|| process.hung_at.unwrap_or(frame.now));
-        let old = RequestRecord::of_counts(requests.counts);
-        Some(match self.program {
-            // An agent before 0.11 reports only the sum of its programs, as later ones do for a nameless program.
-            Program::OldAgent if frame.is_first_canary || !frame.has_label => ("", old),
-            Program::OldSdk => (self.service_name(), old),
-            _ => (self.service_name(), requests),
-        })
+        Some((self.service_name(), requests))
     }
 
     fn start(&mut self, Frame { now, has_players, exposure, .. }: Frame) {
@@ -167,8 +161,6 @@ impl Seat {
             | Program::Unsupervised
             | Program::Probed
             | Program::Service
-            | Program::OldAgent
-            | Program::OldSdk
             | Program::Recycled => None,
         };
         let allocated = match self.program {
@@ -229,7 +221,7 @@ impl Seat {
             Program::Match | Program::PinnedMatch => "arena",
             Program::WarmMatch => "match:arena",
             Program::Job => "export",
-            Program::Service | Program::OldAgent | Program::OldSdk | Program::Recycled => {
+            Program::Service | Program::Recycled => {
                 self.service_name()
             }
             Program::Probed => return None,

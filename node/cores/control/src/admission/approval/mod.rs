@@ -139,7 +139,7 @@ fn rollback_targets(state: &Channel, base: Option<&ChannelRecord>) -> Vec<Bundle
             targets.push(one.target);
         }
     }
-    for version in state.line() {
+    for version in &state.line {
         let is_quarantined = state.quarantined.iter().any(|one| one.digest == version.digest);
         if !is_quarantined && !targets.contains(version) {
             targets.push(version.clone());

@@ -10,7 +10,7 @@ use cairn_types::status::{CoordinatorStatus, NO_ANSWER_YET};
 pub use self::watchers::WATCHERS;
 use self::watchers::Watchers;
 use crate::fleet::Fleet;
-use crate::report::{LEVEL_ARCHIVE, Reachability, Report};
+use crate::report::{Reachability, Report};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Candidacy {
@@ -56,7 +56,7 @@ pub struct Election {
     watchers: Watchers,
     /// The mismatch, if the coordinator belongs to another fleet.
     foreign: Option<String>,
-    /// Whether the leader is another member that maintains the archive. Agents before 0.3 do not.
+    /// Whether the leader is another member, which then maintains the archive.
     other_archiver: bool,
     /// Whether neither this node nor any live member is a controller.
     has_no_controller: bool,
@@ -122,20 +122,15 @@ impl Election {
         self.has_decided = true;
         // A stopped member stays live until it is declared down, but no longer watches or leads.
         let reports = || fleet.priority_reports().map(|(member, report)| (member.node, report));
-        let reachability = |level: u8| -> Vec<(NodeId, Reachability)> {
-            let reports = reports().filter(|(_, report)| report.level >= level);
-            reports
-                .filter_map(|(node, report)| {
-                    Some((node, Reachability { keyless: report.keyless, ..report.reachability? }))
-                })
-                .collect()
-        };
-        // Older watchers do not maintain the archive, so they do not displace an upgraded one.
-        let (others, upgraded) = (reachability(0), reachability(LEVEL_ARCHIVE));
-        self.other_archiver = upgraded.iter().any(|(_, reach)| reach.is_leader);
+        let others: Vec<(NodeId, Reachability)> = reports()
+            .filter_map(|(node, report)| {
+                Some((node, Reachability { keyless: report.keyless, ..report.reachability? }))
+            })
+            .collect();
+        self.other_archiver = others.iter().any(|(_, reach)| reach.is_leader);
         self.has_no_controller = !self.is_controller && others.is_empty();
         self.watchers.set_keyless(!has_key);
-        let watches = self.is_controller && self.watchers.decide(self.is_synced(), &upgraded, now);
+        let watches = self.is_controller && self.watchers.decide(self.is_synced(), &others, now);
         self.watch = watches.then(|| self.watch.take().unwrap_or_default());
         self.others_reach = others.iter().any(|(_, reach)| reach.reaches);
         self.others_fail = !self.others_reach && others.iter().any(|(_, reach)| reach.failures > 0);

@@ -43,7 +43,7 @@ pub(super) fn findings(reports: &[(NodeId, &Report)]) -> Vec<Finding> {
         let names: Vec<&str> = others.keys().map(|peer| by_id[peer].name.as_str()).collect();
         let records = Vec::from_iter(others.into_values().flatten().collect::<BTreeSet<_>>());
         let records = match records.is_empty() {
-            true => "records that only an older agent has".to_owned(),
+            true => "records that only they have".to_owned(),
             false => name_list(&records),
         };
         let name = &by_id[&node].name;

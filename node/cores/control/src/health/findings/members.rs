@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::Directive;
-use cairn_gossip::directive::EXTENDED_FORMAT;
 use cairn_types::health::{Code, Finding};
 use cairn_types::status::{
     FETCH_CODE, MemberChannel, MemberState, MemberStatus, Status, StoppedHost, TEMPLATE_CODE,
@@ -15,7 +13,6 @@ use cairn_types::text::name_list;
 use super::Inputs;
 use crate::archive::identity;
 use crate::fleet::members::{channel_health, disk_detail};
-use crate::report::{LEVEL_CONTENT, LEVEL_EXTENDED, LEVEL_GAMES, LEVEL_SERVERS, release_of};
 
 const COMPARE_KEYS: &str = "compare `cairn keys show` on the trust directories of two hosts";
 
@@ -23,7 +20,6 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     let mut all = own(inputs);
     all.extend(others(inputs));
     all.extend(stopped(inputs.status));
-    all.extend(too_old(inputs));
     all.extend(unreleased(inputs));
     let reinstated = inputs.reports.iter().flat_map(|(_, report)| &report.reinstated_keys);
     all.extend(BTreeSet::from_iter(reinstated).into_iter().map(|name| {
@@ -209,34 +205,6 @@ fn of_state(
         channels.iter().map(|one| &one.channel).find(|name| Some(name.as_str()) == subject);
     let finding = Finding::new(code, format!("{name} {label}{separator}{detail}"), fix);
     Some(Finding { channel: channel.cloned(), ..finding })
-}
-
-/// Returns the feature level that can read a directive.
-fn required_level(directive: &Directive) -> u8 {
-    match directive.rollout.as_ref().map(|rollout| &rollout.limits) {
-        _ if directive.requires_on_stall() => LEVEL_SERVERS,
-        Some(limits) if limits.ignores_games || !limits.metric_gates.is_empty() => LEVEL_GAMES,
-        Some(limits) if limits.evaluations_min.is_some() => LEVEL_CONTENT,
-        _ if directive.format >= EXTENDED_FORMAT => LEVEL_EXTENDED,
-        _ => 0,
-    }
-}
-
-/// Returns the members that joined after their channel had used a feature that they lack.
-fn too_old(Inputs { reports, records, .. }: &Inputs<'_>) -> Vec<Finding> {
-    let mut all = Vec::new();
-    for (channel, chain) in records {
-        let level = chain.iter().map(required_level).max().unwrap_or_default();
-        let older = reports.iter().filter(|(_, one)| one.level < level && one.may_serve(channel));
-        all.extend(older.map(|(_, report)| {
-            let name = &report.name;
-            let message =
-                format!("{name} is TOO OLD to read {channel}, and follows none of its changes");
-            let fix = format!("upgrade the agent to {} or later", release_of(level));
-            Finding::new(Code::MemberTooOld, message, fix).on_node(name).on_channel(channel)
-        }));
-    }
-    all
 }
 
 /// Returns the channels that a live node serves, and that have never had a release.

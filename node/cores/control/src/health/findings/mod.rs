@@ -7,6 +7,7 @@ mod games;
 mod hosts;
 mod members;
 mod preceding;
+mod releases;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +18,6 @@ use cairn_gossip::notice::NOTICES_MAX;
 use cairn_gossip::{Directive, NodeId, Time};
 use cairn_merkle::Digest;
 use cairn_types::health::{Code, Finding};
-use cairn_types::kills::KillStatus;
 use cairn_types::schedule::Schedule;
 use cairn_types::status::Status;
 use cairn_types::text::name_list;
@@ -34,8 +34,6 @@ pub(crate) struct Inputs<'a> {
     pub(crate) reports: Vec<(NodeId, &'a Report)>,
     /// See [`Leaders::settled`].
     pub(crate) leaders: Option<&'a [String]>,
-    /// The names of long-lived members before 0.6 that are down or stopped.
-    pub(crate) stopped_before_0_6: Vec<String>,
     /// The directives of each channel's record, newest first.
     pub(crate) records: BTreeMap<&'a str, Vec<Directive>>,
     /// The generation that the nodes of each channel must serve by now.
@@ -60,8 +58,8 @@ pub(crate) fn compute(inputs: &Inputs<'_>) -> Vec<Finding> {
     all.extend(divergence::findings(&inputs.reports));
     all.extend(super::disagreement::findings(&inputs.reports));
     all.extend(bridges::findings(&inputs.reports));
-    all.extend(approval::findings(inputs));
-    all.extend(inputs.status.kills.iter().filter_map(ignored_kill));
+    all.extend(approval::findings(inputs.status));
+    all.extend(releases::findings(&inputs.reports));
     all.extend(kill_limit(inputs.killed_names));
     all.sort_by_key(|finding| finding.severity);
     all
@@ -113,18 +111,6 @@ fn kill_limit(names: usize) -> Option<Finding> {
             "kill whole fragments instead of many rules, and keep the remaining names for incidents",
         )
     })
-}
-
-fn ignored_kill(kill: &KillStatus) -> Option<Finding> {
-    let (param, channel) = (kill.param()?, &kill.channel);
-    let message = format!(
-        "the kill of the overrides of {param} on {channel} is ignored by {}",
-        kill.shortfall()?
-    );
-    let fix = format!(
-        "upgrade them, or release a version without the overrides and run `cairn unkill --param {param}`"
-    );
-    Some(Finding::new(Code::MemberTooOld, message, fix).on_channel(channel))
 }
 
 /// The start times of the current findings.

@@ -1,4 +1,4 @@
-use cairn_games::GameHealth;
+use cairn_games::{GameHealth, Trouble, TroubleCodes};
 use cairn_gossip::rollout::RolloutAction;
 use cairn_types::health::Severity;
 use cairn_types::schedule::Item;
@@ -45,7 +45,6 @@ impl Fleet {
             status: &self.status,
             reports: (0..).map(id).zip(&self.reports).collect(),
             leaders: self.leaders.as_deref(),
-            stopped_before_0_6: Vec::new(),
             records: self.records.clone(),
             due: BTreeMap::new(),
             awaits_hosts: false,
@@ -98,6 +97,7 @@ fn the_most_severe_finding_is_first() {
         channel: "h/p".into(),
         problem: Some("the health probe fails: refused".into()),
         warning: Some("a game has ended and is not back: lobby".into()),
+        codes: TroubleCodes { problem: Some(Trouble::ProbeFailing), warning: Some(Trouble::Gone) },
         ..GameHealth::default()
     }];
     fleet.reports[2].deviations = vec![crate::host::deviation::tests::deviation("h/p")];
@@ -153,21 +153,21 @@ fn members_with_one_name_differ_by_address_and_are_down_since_they_went_down() {
 }
 
 #[test]
-fn an_older_member_is_a_problem_only_on_a_channel_that_it_cannot_read() {
+fn an_older_member_is_a_problem_and_its_games_are_still_judged() {
     let mut fleet = Fleet::new();
     let limits = cairn_gossip::Limits { rolls_back_on_stall: true, ..Default::default() };
     let directive = crate::admission::tests::staged(limits);
-    fleet.reports[1].level = crate::report::LEVEL_TARGETING;
-    fleet.records.insert("h/other", vec![directive.clone()]);
-    assert_eq!(fleet.findings(), []);
     fleet.records.insert("h/p", vec![directive.clone()]);
-    assert_eq!(fleet.findings()[0].next_step, "upgrade the agent to 0.7 or later");
+    assert_eq!(fleet.findings(), []);
+    fleet.reports[1].level = LEVEL - 1;
+    assert_eq!(fleet.findings()[0].code, "member_too_old");
 
     let problem = Some("a game is in a crash loop".into());
+    let codes = TroubleCodes { problem: Some(Trouble::CrashLoop), warning: None };
     fleet.reports[2].games =
-        vec![GameHealth { channel: "h/p".into(), problem, ..Default::default() }];
+        vec![GameHealth { channel: "h/p".into(), problem, codes, ..Default::default() }];
     let release = format!("after the release of {}", directive.target.version);
-    assert!(fleet.findings()[1].next_step.contains(&release));
+    assert!(fleet.findings()[0].next_step.contains(&release));
 }
 
 #[test]
@@ -280,6 +280,7 @@ fn after_crashes(
     fleet.reports[1].games = vec![GameHealth {
         channel: "hunt/prod".into(),
         problem: Some("it crashes".into()),
+        codes: TroubleCodes { problem: Some(Trouble::CrashLoop), warning: None },
         ..GameHealth::default()
     }];
     (fleet.schedule.items, fleet.time_ms) = (items.to_vec(), minute * 60_000);

@@ -174,10 +174,9 @@ impl Evidence {
         self.withdrawn.iter().any(|(began, earlier)| *began != generation && *earlier == version)
     }
 
-    /// Merges a boot's measurements. Returns whether they have a new exit or stall.
-    pub(crate) fn record(&mut self, id: BootId, stats: BootStats) -> bool {
+    /// Merges a boot's measurements.
+    pub(crate) fn record(&mut self, id: BootId, stats: BootStats) {
         let known = self.boots.entry(id).or_default();
-        let has_incident = known.games.merge_max(stats.games).has_other_incidents(known.games);
         let games = known.games.merge_max(stats.games);
         *known = BootStats {
             name: stats.name,
@@ -187,7 +186,6 @@ impl Evidence {
             games,
             probe_error: known.probe_error.take().or(stats.probe_error),
         };
-        has_incident
     }
 
     /// Keeps the larger sample of the baseline.
@@ -203,7 +201,7 @@ impl Evidence {
     /// Merges a stored copy.
     pub(crate) fn merge(&mut self, stored: Evidence) {
         self.failures.extend(stored.failures);
-        stored.boots.into_iter().for_each(|(id, stats)| _ = self.record(id, stats));
+        stored.boots.into_iter().for_each(|(id, stats)| self.record(id, stats));
         self.record_baseline(stored.baseline, stored.baseline_errors);
     }
 

@@ -16,8 +16,8 @@ pub(crate) struct Participant {
     pub(crate) node: NodeId,
     pub(crate) name: String,
     pub(crate) has_games: bool,
-    /// The challenges that the node has confirmed. `None` if it cannot confirm: its release is before 0.6, or
-    /// its game is silent, which either blocks the step or is normal on the baseline.
+    /// The challenges that the node has confirmed. `None` if it cannot confirm: its game is silent,
+    /// which either blocks the step or is normal on the baseline.
     pub(crate) confirmed: Option<Vec<u64>>,
     /// The reason why one of its servers holds the step, and its description.
     pub(crate) hold: Option<(Hold, String)>,
@@ -51,6 +51,8 @@ pub(crate) enum Stage {
     Pending,
     /// A canary whose games are all pinned to other versions.
     Pinned,
+    /// A canary whose agent runs a release before the previous one, so that its report proves no health.
+    TooOld,
     /// A canary that serves the version.
     Active,
     /// A canary that was declared down, and may only be cut off.
@@ -83,12 +85,13 @@ impl Stage {
         matches!(self, Stage::Failed(cause) if cause.is_harm())
     }
 
-    /// Returns the reason why a canary that has the version does not run it. Such a canary is no evidence. It
-    /// is not replaced either: it may start the version at any time, and the step would then exceed its share.
+    /// Returns the reason why a canary that has the version is no evidence. Such a canary
+    /// is not replaced either: it may run the version at any time, and the step would then exceed its share.
     pub(crate) fn deferral(&self) -> Option<&'static str> {
         match self {
             Stage::Pending => Some("a busy server's reload is pending"),
             Stage::Pinned => Some("all games are pinned to another version"),
+            Stage::TooOld => Some("the agent is too old; upgrade it through 0.11"),
             _ => None,
         }
     }
@@ -105,6 +108,7 @@ impl From<&Participant> for Node {
             }
             Stage::Pending => ("pending", Stage::Pending.deferral().map(str::to_owned)),
             Stage::Pinned => ("pinned", Stage::Pinned.deferral().map(str::to_owned)),
+            Stage::TooOld => ("too_old", Stage::TooOld.deferral().map(str::to_owned)),
             Stage::Active => ("active", participant.hold.clone().map(|(_, text)| text)),
             Stage::Silent => ("silent", Some("it is down or cut off".to_owned())),
             Stage::Lost(_) | Stage::Failed(_) => ("failed", participant.stage.failure()),
@@ -143,6 +147,7 @@ pub(crate) fn canaries(nodes: &[Participant]) -> impl Iterator<Item = &Participa
                 | Stage::Unwritable(_)
                 | Stage::Pending
                 | Stage::Pinned
+                | Stage::TooOld
                 | Stage::Active
                 | Stage::Silent
         )

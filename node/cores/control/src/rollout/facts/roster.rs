@@ -1,11 +1,10 @@
 //! Collects the evidence of one rollout from the reports, and determines the stage of each node.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_games::{
-    Adoption, GameState, Hold, RequestGate, RequestLimits, RequestReport, Servers, Tally,
+    Adoption, GameState, Hold, RequestGate, RequestLimits, RequestReport, Tally,
     UptimeGate,
 };
 use cairn_gossip::rollout::{FULL_SHARE, Slowdown};
@@ -26,7 +25,7 @@ use super::view::{BootId, View};
 use crate::defects::Defects;
 use crate::fleet::Member;
 use crate::fleet::members::disk_cause;
-use crate::report::{LEVEL_GAMES, LEVEL_SERVERS, Participation, Report};
+use crate::report::{Participation, Report};
 use crate::rollout::Identity;
 use crate::timing::BASELINE_WAIT;
 
@@ -109,7 +108,7 @@ impl Roster {
     ) -> Setback {
         self.record_failures(directive, view);
         let silence = self.record_losses(directive, rollout, step, view);
-        let [crashed, troubled] = self.record_boots(directive, view);
+        let crashed = self.record_boots(directive, view);
         let witnesses = self.witnesses(directive, view);
         let departed = self.record_games(&witnesses, directive, rollout, view);
         self.record_baseline_losses(&witnesses);
@@ -147,7 +146,7 @@ impl Roster {
             let node = node.filter(|node| !failures.contains_key(node))?;
             Some(self.evidence.boots_of(node).next_back()?.name.clone())
         };
-        let ended = departed.or(name(troubled)).filter(|_| !assessment.is_normal);
+        let ended = departed.filter(|_| !assessment.is_normal);
         let ended = ended.or(silence.excused).map(Restart::Server);
         Setback {
             restart: name(crashed).map(Restart::Agent).or(ended),
@@ -161,10 +160,9 @@ impl Roster {
         self.self_reported.insert(BREACH, false);
     }
 
-    /// Returns a canary whose agent has just restarted after a crash, and one with a new exit or stall whose
-    /// agent is too old to bake a server again by itself.
-    fn record_boots(&mut self, directive: &Directive, view: &View<'_>) -> [Option<NodeId>; 2] {
-        let (mut crashed, mut troubled) = (None, None);
+    /// Returns a canary whose agent has just restarted after a crash.
+    fn record_boots(&mut self, directive: &Directive, view: &View<'_>) -> Option<NodeId> {
+        let mut crashed = None;
         for (id, report) in view.reports() {
             let Some(part) = self.canary(directive, report) else { continue };
             self.has_incident |= part.has_incident();
@@ -173,30 +171,22 @@ impl Roster {
             if is_restart && report.follows_crash && part.added_by == part.step {
                 crashed = Some(id.0);
             }
-            if self.evidence.record(id, BootStats::of(report, part)) && report.level < LEVEL_SERVERS
-            {
-                troubled = Some(id.0);
-            }
+            self.evidence.record(id, BootStats::of(report, part));
         }
         self.evidence.trim(|node| *node == view.boot.0 || view.fleet.contains(node));
-        [crashed, troubled]
+        crashed
     }
 
     fn witnesses<'a>(&self, directive: &Directive, view: &'a View<'_>) -> Vec<Witness<'a>> {
         let generations = self.first_generation..=directive.generation;
         let witness = |(id, report): (BootId, &'a Report)| {
             let part = report.rollout(&directive.channel)?;
-            let servers = match report.level {
-                LEVEL_SERVERS.. => Cow::Borrowed(&part.servers),
-                LEVEL_GAMES.. => Cow::Owned(Servers::of_older(&part.measured)),
-                _ => Cow::Owned(Servers { is_up: part.included, ..Servers::default() }),
-            };
             generations.contains(&part.generation).then(|| Witness {
                 id,
                 name: &report.name,
                 measured: &part.measured,
-                servers,
-                lengths: (report.level >= LEVEL_SERVERS).then_some(part.lengths),
+                servers: &part.servers,
+                lengths: part.lengths,
                 is_canary: part.included,
                 is_live: !report.is_leaving && !view.fleet.is_down(&id.0),
                 is_leaving: report.is_leaving,
@@ -388,7 +378,6 @@ impl Roster {
             name,
             has_games: report.is_none_or(|report| !report.no_games),
             confirmed: report
-                .filter(|report| report.level >= LEVEL_GAMES)
                 .and_then(|report| report.rollout(&directive.channel))
                 .map(|part| part.measured.confirmed.clone()),
             hold: None,
@@ -578,6 +567,7 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
     let unwritten = served.rejected.as_ref().filter(|fault| fault.is_unwritten());
     match part.included {
         false => Stage::Baseline,
+        true if report.is_too_old() => Stage::TooOld,
         true if let Some(fault) = unwritten => Stage::Unwritable(fault.reason.clone()),
         true if part.servers.is_partly_reloaded => Stage::Active,
         true if served.rejected.as_ref().is_some_and(Rejection::is_pending) => Stage::Pending,
@@ -594,11 +584,12 @@ fn stage(directive: &Directive, report: &Report) -> Stage {
 
 #[cfg(test)]
 mod tests {
+    use cairn_games::Servers;
     use cairn_types::status::DISK_CODE;
 
     use super::*;
     use crate::command::{ROLLOUT, fixture::History};
-    use crate::report::ChannelReport;
+    use crate::report::{ChannelReport, LEVEL};
 
     #[test]
     fn a_full_disk_is_not_tolerated_if_it_hides_a_program_that_later_hosts_run() {
@@ -612,16 +603,17 @@ mod tests {
             (["zone", "lobby", "lobby"], true),
         ] {
             let (mut nodes, measured) = (fixture::nodes(&stages), Default::default());
+            let servers = programs.map(|program| Servers {
+                programs: [(program.into(), Default::default())].into(),
+                ..Servers::default()
+            });
             let witnesses =
-                Vec::from_iter(nodes.iter().zip(programs).map(|(node, program)| Witness {
+                Vec::from_iter(nodes.iter().zip(&servers).map(|(node, servers)| Witness {
                     id: (node.node, 1),
                     name: "",
                     measured: &measured,
-                    servers: Cow::Owned(Servers {
-                        programs: [(program.into(), Default::default())].into(),
-                        ..Servers::default()
-                    }),
-                    lengths: None,
+                    servers,
+                    lengths: Default::default(),
                     is_canary: node.stage != Stage::Baseline,
                     is_live: true,
                     is_leaving: false,
@@ -632,11 +624,11 @@ mod tests {
     }
 
     #[test]
-    fn canary_whose_files_for_games_are_unwritten_is_not_active() {
+    fn canary_that_is_too_old_or_has_unwritten_files_is_not_active() {
         let mut history = History::released(1);
         history.stage(2, ROLLOUT);
         let directive = Directive::decode(&history.record.unwrap().newest().unwrap().body).unwrap();
-        let stage_with = |code: Option<&str>, is_partly_reloaded| {
+        let stage_with = |code: Option<&str>, is_partly_reloaded, level| {
             let (channel, generation) = (directive.channel.clone(), directive.generation);
             let served = ChannelReport {
                 channel: channel.clone(),
@@ -662,12 +654,13 @@ mod tests {
                 servers: Servers { is_partly_reloaded, ..Servers::default() },
             };
             let (channels, rollouts) = (vec![served], vec![part]);
-            stage(&directive, &Report { channels, rollouts, ..Report::default() })
+            stage(&directive, &Report { channels, rollouts, level, ..Report::default() })
         };
         for is_partly_reloaded in [false, true] {
-            assert_eq!(stage_with(None, is_partly_reloaded), Stage::Active);
+            assert_eq!(stage_with(None, is_partly_reloaded, LEVEL), Stage::Active);
+            assert_eq!(stage_with(None, is_partly_reloaded, LEVEL - 1), Stage::TooOld);
             assert_eq!(
-                stage_with(Some(DISK_CODE), is_partly_reloaded),
+                stage_with(Some(DISK_CODE), is_partly_reloaded, LEVEL),
                 Stage::Unwritable("full".into())
             );
         }

@@ -38,7 +38,7 @@ fn has_hung_game(report: &Report, channel: &str) -> bool {
     troubles.any(|(trouble, _)| trouble == Trouble::Hung)
 }
 
-/// Returns whether a program has served requests on a node. An agent of release 0.10 does not say which one has.
+/// Returns whether a program has served requests on a node. An oversized report does not say which one has.
 fn may_serve(part: &Participation, program: &str) -> bool {
     match part.services.is_empty() {
         true => part.requests != RequestCounts::default(),

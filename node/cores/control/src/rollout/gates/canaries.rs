@@ -3,7 +3,7 @@
 //! **Reads** each node's [`Stage`], and any breach of a metric gate. The allowance is 0 by default.
 //!
 //! **Holds** while the rollout is paused or the channel frozen; while a canary is silent or not active yet, or a node
-//! has not reported; while most of the step's new canaries are pending or pinned; and while no canary has a server up.
+//! has not reported; while most of the step's new canaries are pending, pinned or too old; and while no canary has a server up.
 //!
 //! A canary that cannot store the version, as on a full disk, is named. It holds nothing while another canary is active,
 //! and the allowance has room for it beside the failed and absent ones. Otherwise it holds the step, and also
@@ -162,7 +162,7 @@ fn deferrals(nodes: &[Participant]) -> Vec<String> {
         let reason = stage.deferral().filter(|_| !names.is_empty())?;
         Some(format!("no evidence from {}: {reason}", name_list(&names)))
     };
-    [Stage::Pending, Stage::Pinned].into_iter().filter_map(describe).collect()
+    [Stage::Pending, Stage::Pinned, Stage::TooOld].into_iter().filter_map(describe).collect()
 }
 
 #[cfg(test)]
@@ -190,6 +190,15 @@ mod tests {
         check(&[Active, Activating], Health::Waiting, "not active yet: n1");
         check(&[Baseline], Health::Waiting, "no live node takes part in this step");
         check(&[Unreported, Active, failed()], Health::Failing, "1 of 2 nodes failed, n2: slow");
+    }
+
+    #[test]
+    fn an_agent_that_is_too_old_is_no_evidence() {
+        let check = |stages: &[Stage]| assess(&rollout(Step::BasisPoints(100)), false, &nodes(stages));
+        let reason = "no evidence from n0: the agent is too old; upgrade it through 0.11";
+        assert_eq!(check(&[Stage::TooOld, Baseline]), (Health::Waiting, reason.to_owned()));
+        let passed = format!("1 of 2 nodes are active; {reason}");
+        assert_eq!(check(&[Stage::TooOld, Active]), (Health::Healthy, passed));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //!
 //! [Counting](super::runs) needs none of this to tell a crash from a clean ending. Timing still decides two things:
 //! which process replaces which, for the rule that servers stay up; and what an ending means where it is not
-//! reported, as with probes, SDKs before 0.8 that do not close, and programs that normally end by a signal.
+//! reported, as with probes, and programs that normally end by a signal.
 //!
 //! A *slot* is one server and the successive runs that replace it. A short process beside older ones is a job,
 //! and gets none.

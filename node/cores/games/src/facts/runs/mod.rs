@@ -29,7 +29,7 @@ pub(crate) const MATCHES_MIN: u64 = 3;
 /// among which the [last good one](crate::Ledger::last_good) is chosen. That depth is a guess.
 pub(crate) const VERSIONS_MAX: usize = 4;
 
-/// The kind that a program declares in its name, which every SDK since 0.7 takes from `CAIRN_PROGRAM`.
+/// The kind that a program declares in its name, which every SDK takes from `CAIRN_PROGRAM`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Only the baseline's endings show what it does. Without any, one crash of each server may be a deploy.

@@ -90,7 +90,7 @@ impl Alarm {
         self.cause.baseline
     }
 
-    /// Returns whether it reports hangs. Releases before 0.11 cannot read such an alarm.
+    /// Returns whether it reports hangs.
     pub fn is_about_hangs(&self) -> bool {
         self.cause.symptom == Symptom::Hang
     }

@@ -4,7 +4,7 @@
 //! clients leave without a response? With `--max-slowdown`, are more of its requests slow?
 //!
 //! **Reads:** every agent's [`ServiceCounts`], the allowed share (`--max-refused`) and the bake time. While an agent
-//! reports only the sum of its programs, as release 0.10 does, failures are compared as one sum.
+//! reports only the sum of its programs, as an oversized report does, failures are compared as one sum.
 //!
 //! **Holds** a step during a *rise*. That begins when the canaries are clearly worse than is [`normal`], and ends when
 //! later requests show that it is over. Time ends it only for an idle program, and only if the sum of all programs

@@ -102,7 +102,7 @@ fn a_rise_holds_and_is_harmful_only_if_it_lasts_without_the_baseline() {
             (&["c:api:......:..XXXXXXX.", "b:api:......:....."], "..hhhhhhh."),
             // Silence shows nothing.
             (&["c:api:......:X          .", HEALTHY], "hhhhhhhhhhh."),
-            // Agents of release 0.10, on either side.
+            // Agents that report only the sum, on either side.
             (&["c::......:..XXXXXXXX", HEALTHY], "..hhhhF..."),
             (&["c:api::..XXXXXXXX", "b::......:.........."], "..hhhhF..."),
         ],

@@ -30,8 +30,6 @@ pub(crate) struct Clocks {
     /// This agent's start time by each peer's clock. Unlike offsets, these reveal a local clock change at
     /// once.
     started_ms: BTreeMap<NodeId, i64>,
-    /// The same by each peer's last unsolicited reading, with its arrival.
-    readings: BTreeMap<NodeId, (i64, Time)>,
     judge: ClockJudge,
 }
 
@@ -66,13 +64,8 @@ impl Clocks {
             Body::Clock { time_ms } => {
                 let behind_ms = own_ms.saturating_sub(time_ms);
                 let reading = origin_ms(time_ms, now);
-                // Releases before 0.9 answer no check. But no delay lasts an hour, or repeats itself exactly.
-                let is_repeated =
-                    self.readings.insert(node, (reading, now)).is_some_and(|(last, at)| {
-                        last.abs_diff(reading) <= USUAL_DELAY_MS
-                            && now.since(at) >= SETTLING_TIME / 2
-                    });
-                if behind_ms <= USUAL_DELAY_MS || behind_ms > SKEW_MS_MAX || is_repeated {
+                // No delay lasts an hour.
+                if behind_ms <= USUAL_DELAY_MS || behind_ms > SKEW_MS_MAX {
                     self.started_ms.insert(node, reading);
                 }
                 (behind_ms > USUAL_DELAY_MS)
@@ -132,7 +125,6 @@ impl Clocks {
         }
         self.sent_at = now;
         self.started_ms.retain(|node, _| replica.member(node).is_some());
-        self.readings.retain(|node, _| replica.member(node).is_some());
         true
     }
 }
@@ -180,19 +172,6 @@ mod tests {
             }
             assert_eq!((seen(&ends[0]), frame), (Some(expected), None));
         }
-    }
-
-    #[test]
-    fn a_peer_that_answers_no_check_is_behind_once_two_distant_readings_agree() {
-        let node = NodeId([1; 16]);
-        let mut clocks = Clocks::default();
-        let readings = [(100, 22), (101, 22), (160, 9), (220, 9)];
-        let seen = readings.map(|(second, behind)| {
-            let body = Body::Clock { time_ms: (second - behind) * 1_000 };
-            clocks.on_frame(node, &body, second * 1_000, Time::from_millis(second * 1_000));
-            clocks.started_ms.get(&node).copied()
-        });
-        assert_eq!(seen, [None, None, None, Some(-9_000)]);
     }
 
     #[test]

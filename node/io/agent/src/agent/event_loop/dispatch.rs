@@ -69,7 +69,6 @@ impl EventLoop {
                 drop(reply.send(crate::agent::EventChannel {
                     has_record: replica.channel(&channel).is_some(),
                     is_synchronized: replica.is_synchronized(),
-                    older_agents: control.without_event_channels(),
                 }))
             }
             Request::IsStopWitnessed { reply } => {

@@ -129,7 +129,7 @@ impl EventLoop {
         let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return };
         let all_others_leave = || self.control.are_all_peers_leaving(&self.core);
         if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
-            self.io.probes.stop(self.control.has_controller_before_0_7());
+            self.io.probes.stop();
             self.save_contacts();
             self.io.is_leaving = true;
             self.fx.schedule_report();

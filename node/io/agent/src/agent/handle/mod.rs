@@ -197,12 +197,12 @@ impl AgentHandle {
         history.read().await
     }
 
-    /// Updates the gauges, and returns all metrics as OpenMetrics text.
-    pub async fn scrape(&self) -> String {
+    /// Updates the gauges, and returns the metrics.
+    pub async fn scrape(&self) -> &Metrics {
         let updated = self.request(|reply| Request::UpdateMetrics { reply });
         // An agent that is stalled or stopping must still be observable.
         let _ = tokio::time::timeout(SCRAPE_TIMEOUT, updated).await;
-        self.shared.metrics.encode()
+        &self.shared.metrics
     }
 
     pub fn metrics(&self) -> &Arc<Metrics> {
@@ -411,10 +411,6 @@ impl AgentHandle {
         let record = Box::new(register.latest().clone());
         let kill = record.kill.clone();
         self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
-        if self.verifier().scope(&record.signed.key).is_some() {
-            let supported = self.channel_view(&kill.channel).await?.require_0_2("a scoped key");
-            supported.map_err(|refusal| refused(refusal.to_string()))?;
-        }
         self.request(|reply| Request::Kill { record, reply }).await??;
         Ok(kill)
     }

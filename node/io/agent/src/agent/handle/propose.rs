@@ -2,19 +2,13 @@
 
 use std::time::Duration;
 
-use cairn_bundle::content::chunk;
 use cairn_bundle::envelope::Envelope;
 use cairn_bundle::key::{KeyId, PublicKey};
-use cairn_bundle::manifest::FragmentKind;
-use cairn_bundle::meta::{EXTENDED_LOOT_FORMAT, Segment as _, Timers};
-use cairn_bundle::schedule::is_monthly;
 use cairn_control::admission::approval::Signers;
-use cairn_control::admission::{ChannelView, Needs, Proposal, Refusal};
-use cairn_control::records::authority;
+use cairn_control::admission::{ChannelView, Proposal, Refusal};
 use cairn_coordinator::{Coordinator, CoordinatorError};
 use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, Directive, SignedDirective, Verify as _};
-use cairn_merkle::Digest;
 use cairn_store::StoreError;
 use cairn_types::text::with_sources;
 use tokio::time::Instant;
@@ -56,14 +50,10 @@ impl AgentHandle {
         let is_failure = Kind::of(&directive, None) == Some(Kind::AutomaticRollback);
         let Directive { channel, generation, reason, target, .. } = directive;
 
-        let is_scoped = authority::is_scoped(verifier, &signed);
         let revoked_publisher = self.revoked_publisher(&channel, &target).await;
         let mut proposal =
-            Proposal { is_scoped, signed, expected, needs: None, signers: None, revoked_publisher };
+            Proposal { signed, expected, signers: None, revoked_publisher };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
-        if !view.reads_every_version() {
-            proposal.needs = self.needs(target.digest).await;
-        }
         let keyring = verifier.keyring();
         if keyring.approvals().rule(&channel).is_some() {
             let releaser = PublicKey::from_bytes(&proposal.signed.key)
@@ -79,7 +69,6 @@ impl AgentHandle {
                 Refusal::Conflict { actual } => conflict(actual),
                 Refusal::Behind { .. } => ProposeError::Behind(refusal),
                 Refusal::InUse { .. } => ProposeError::InUse(refusal),
-                Refusal::Outdated { .. } => ProposeError::Outdated(refusal),
                 Refusal::NoContent { .. } => ProposeError::NoContent(refusal),
                 Refusal::RevokedPublisher { .. } => ProposeError::RevokedPublisher(refusal),
                 Refusal::UnknownGate { .. } => ProposeError::UnknownGate(refusal),
@@ -177,47 +166,6 @@ impl AgentHandle {
             Some(envelope.signatures.iter().map(|one| one.key).chain([first]).collect::<Vec<_>>())
         });
         read.await.ok()?
-    }
-
-    /// See [`Proposal::needs`]. Returns `None` if the version is unreadable: a local disk fault must not
-    /// block a rollback, and older agents reject an unsupported version themselves.
-    async fn needs(&self, digest: Digest) -> Option<Needs> {
-        let (store, verifier) = (self.store().clone(), self.shared.verifier.clone());
-        let read = tokio::task::spawn_blocking(move || {
-            let envelope = store.envelope(&digest).map_err(|error| with_sources(&error))?;
-            let envelope = envelope.ok_or("it is not stored")?;
-            let manifest = verifier.open_envelope(&digest, &envelope)?;
-            let timers = manifest.fragments.iter().find(|one| one.kind == FragmentKind::Timers);
-            let timers = timers.and_then(|entry| store.fragment(&entry.digest).ok()?);
-            let timers = timers.and_then(|bytes| Timers::decode(&bytes).ok());
-            if timers.is_some_and(|all| all.timers.iter().any(is_monthly)) {
-                return Ok(Some(Needs::MonthlyTimers));
-            }
-            if chunk::has_targeting(&manifest) {
-                return Ok(Some(Needs::Targeting));
-            }
-            if verifier.has_scoped_publisher(&envelope) {
-                return Ok(Some(Needs::ScopedPublisher));
-            }
-            if chunk::has_templates(&manifest) {
-                return Ok(Some(Needs::Templates));
-            }
-            if chunk::has_content(&manifest) {
-                let feature = "a version with files, data tables, or text and list parameters";
-                return Ok(Some(Needs::Content(feature)));
-            }
-            let loot = manifest.fragments.iter().find(|entry| entry.kind == FragmentKind::Loot);
-            let Some(loot) = loot else { return Ok(None) };
-            let loot = store.fragment(&loot.digest).map_err(|error| with_sources(&error))?;
-            let format = loot.ok_or("its loot tables are not stored")?.first().copied();
-            Ok((format == Some(EXTENDED_LOOT_FORMAT)).then_some(Needs::Content(
-                "a loot table with `chance`, `unique` or a count from 0",
-            )))
-        });
-        read.await.unwrap_or_else(|error| Err(error.to_string())).unwrap_or_else(|reason| {
-            tracing::warn!(%digest, reason, "cannot tell whether older agents support a version");
-            None
-        })
     }
 
     /// Gives the fleet its id before its first directive is recorded.

@@ -57,20 +57,9 @@ impl AgentHandle {
     ) -> Result<Intake, AddBundleError> {
         self.coordinator().await?;
         let (verifier, store) = (self.shared.verifier.clone(), self.store().clone());
-        let is_scoped = verifier.has_scoped_publisher(&envelope);
         let open = move || Intake::open(&verifier, store, head, envelope);
         let intake =
             tokio::task::spawn_blocking(open).await.map_err(|_| self.stopped_error())??;
-        if is_scoped {
-            // The view of any name lists the outdated nodes of the whole fleet.
-            let view = self.channel_view(&intake.head().ruleset).await?;
-            view.admit_scoped_publisher().map_err(|refusal| AddBundleError::Rejected {
-                code: "bundle.outdated".into(),
-                reason: format!(
-                    "{refusal}; upgrade them, or publish with a key without that limit"
-                ),
-            })?;
-        }
         if intake.is_large() {
             self.check_version(intake.head()).await?;
         }

@@ -344,9 +344,6 @@ pub enum ProposeError {
     /// The signature, chain or content is invalid.
     #[error("directive refused: {reason}")]
     Refused { reason: String },
-    /// Some agents are too old to support the directive.
-    #[error("directive refused: {0}")]
-    Outdated(admission::Refusal),
     /// The directive would keep the version of an outdated record.
     #[error(transparent)]
     Behind(admission::Refusal),
@@ -398,9 +395,6 @@ impl ProposeError {
         match self {
             ProposeError::Conflict { .. } => {
                 Some("read the channel's current state, then retry if the change still applies")
-            }
-            ProposeError::Outdated(_) => {
-                Some("upgrade these agents first, or do not use the feature")
             }
             ProposeError::Behind(_) => Some(
                 "repeat it at another controller, or name the version that should be live: \

@@ -23,8 +23,6 @@ pub struct EventChannel {
     pub has_record: bool,
     /// Whether this node has synchronized with the fleet, so that `has_record` is reliable.
     pub is_synchronized: bool,
-    /// The members that are too old to filter by channel, and would deliver its events to every consumer.
-    pub older_agents: Option<String>,
 }
 
 #[derive(Debug, Clone)]

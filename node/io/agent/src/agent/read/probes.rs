@@ -135,7 +135,7 @@ impl Probes {
             let one = &mut self.servers[position];
             one.is_present = !is_gone;
             if is_gone {
-                one.probe.stop(false);
+                one.probe.stop();
             }
         }
     }
@@ -209,8 +209,8 @@ impl Probes {
     }
 
     /// Notifies the probes of a graceful shutdown.
-    pub(crate) fn stop(&mut self, has_older_leader: bool) {
-        self.servers.iter_mut().for_each(|one| one.probe.stop(has_older_leader));
+    pub(crate) fn stop(&mut self) {
+        self.servers.iter_mut().for_each(|one| one.probe.stop());
     }
 
     /// Kills the commands that are still running.

@@ -39,8 +39,7 @@ impl GameAssessment {
         Some((hold, format!("{name} {text}")))
     }
 
-    /// Returns whether a canary holds the step for more than absence. Probed servers are not among its programs,
-    /// and nor are those of an agent before 0.9, which would not hold the next attempt.
+    /// Returns whether a canary holds the step for more than absence. Probed servers are not among its programs.
     pub(crate) fn has_broken_server(&self, servers: &Servers) -> bool {
         self.abnormal_holds(servers).any(|(hold, name, _)| match hold {
             Hold::Hung => true,

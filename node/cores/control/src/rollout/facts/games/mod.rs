@@ -161,10 +161,9 @@ impl GameFacts {
         now: Time,
     ) {
         for witness in witnesses {
-            let Some(lengths) = witness.lengths else { continue };
             let canary = witness.measured.canary;
             let has_closed = witness.is_leaving && witness.servers.count == 0 && canary.game_ms > 0;
-            self.full_match.record(witness.id, lengths, canary.exits > 0 || has_closed);
+            self.full_match.record(witness.id, witness.lengths, canary.exits > 0 || has_closed);
         }
         let Rates { history, canaries, .. } = self.rates;
         self.full_match_wait = None;
@@ -308,8 +307,6 @@ fn baseline_losses(witnesses: &[Witness<'_>]) -> BTreeMap<String, u32> {
 
 #[cfg(test)]
 mod tests {
-    use std::borrow::Cow;
-
     use cairn_games::Servers;
 
     use super::*;
@@ -329,8 +326,8 @@ mod tests {
                 id: (NodeId([count as u8; 16]), 1),
                 name: "pod",
                 measured: &measured,
-                servers: Cow::Owned(Servers { count: size, ..Servers::default() }),
-                lengths: None,
+                servers: &Servers { count: size, ..Servers::default() },
+                lengths: Default::default(),
                 is_canary: true,
                 is_live: false,
                 is_leaving: true,
@@ -368,8 +365,8 @@ mod tests {
                 id: (NodeId([1; 16]), 1),
                 name: "host",
                 measured: &measured,
-                servers: Cow::Owned(Servers { count: 1, streak, ..Servers::default() }),
-                lengths: None,
+                servers: &Servers { count: 1, streak, ..Servers::default() },
+                lengths: Default::default(),
                 is_canary: true,
                 is_live: true,
                 is_leaving: false,
@@ -391,8 +388,8 @@ mod tests {
                 id: (NodeId([1; 16]), 1),
                 name: "host",
                 measured: &measured,
-                servers: Cow::Owned(Servers { count, ..Servers::default() }),
-                lengths: None,
+                servers: &Servers { count, ..Servers::default() },
+                lengths: Default::default(),
                 is_canary: true,
                 is_live: true,
                 is_leaving: false,

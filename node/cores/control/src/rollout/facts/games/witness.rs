@@ -1,7 +1,5 @@
 //! The reports on the servers of one rollout.
 
-use std::borrow::Cow;
-
 use cairn_games::{Lengths, Measurements, Servers};
 
 use crate::rollout::facts::view::BootId;
@@ -11,9 +9,8 @@ pub(crate) struct Witness<'a> {
     pub(crate) id: BootId,
     pub(crate) name: &'a str,
     pub(crate) measured: &'a Measurements,
-    pub(crate) servers: Cow<'a, Servers>,
-    /// `None` before release 0.7.
-    pub(crate) lengths: Option<Lengths>,
+    pub(crate) servers: &'a Servers,
+    pub(crate) lengths: Lengths,
     pub(crate) is_canary: bool,
     pub(crate) is_live: bool,
     pub(crate) is_leaving: bool,

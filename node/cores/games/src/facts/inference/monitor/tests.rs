@@ -83,10 +83,7 @@ impl Node {
 
     fn troubles(&self) -> Vec<Trouble> {
         let health = self.monitor.report("h/p").unwrap_or_default();
-        let codes: Vec<_> = health.codes.problem.into_iter().chain(health.codes.warning).collect();
-        let older = GameHealth { codes: TroubleCodes::default(), ..health };
-        assert_eq!(Vec::from_iter(older.troubles().map(|(trouble, _)| trouble)), codes);
-        codes
+        health.troubles().map(|(trouble, _)| trouble).collect()
     }
 
     fn has_problem(&self) -> bool {

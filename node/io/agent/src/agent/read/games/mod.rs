@@ -105,7 +105,7 @@ impl Games {
         let (copies, unavailable, writer) = Default::default();
         let games =
             Games { state, shared, channels: channels.to_vec(), copies, unavailable, writer };
-        // Readers skip the blank line. With it, no file in `live` is empty, as before 0.8.
+        // Readers skip the blank line. With it, no file in `live` is empty.
         let scope = host::encode(scope) + "\n";
         for dir in games.both() {
             dir.keep(host::scope_path(&dir.root), Entry::Text(scope.clone()), false);
