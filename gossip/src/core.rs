@@ -454,8 +454,8 @@ impl Core {
                 self.statuses.on_down_nodes(peer, statuses, self.overlay.membership.others(), fx);
             }
             Body::Notice(notice) => self.on_notice(Some(peer), notice, Some(self.own.node), fx),
-            Body::Gaps { lamport, incarnations, has_keys } => {
-                self.on_gaps(peer, incarnations, (lamport, has_keys), fx)
+            Body::Gaps { lamport, incarnations, has_keys: _ } => {
+                self.on_gaps(peer, incarnations, lamport, fx)
             }
             Body::EvictedRequest(after) => {
                 let is_skipping = self.sync.anti_entropy.is_skipping(&peer);

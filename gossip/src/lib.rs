@@ -95,7 +95,9 @@ pub use records::keys::{Displaced, KeyDigest, KeyKind};
 pub use records::notice::{Epoch, Notice, NoticeInfo};
 pub use records::status::NodeStatus;
 pub use records::verify::{Sign, Verify};
-pub use records::{directive, event, evicted, head, notice, status, tombstone, verify};
+pub use records::{
+    directive, earlier_formats, event, evicted, head, notice, status, tombstone, verify,
+};
 pub use replica::{Replica, Replication};
 pub use types::address::Address;
 #[doc(hidden)]

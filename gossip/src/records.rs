@@ -2,6 +2,7 @@
 
 pub mod directive;
 pub(crate) mod dropped;
+pub mod earlier_formats;
 pub mod event;
 pub mod evicted;
 pub mod head;

@@ -249,12 +249,6 @@ impl Replica {
         self.core.records.channels.revoked(channel)
     }
 
-    /// Returns whether a bridge's directive in a channel's record names a revoked publisher's version. Releases
-    /// before 0.7 treat such a record as revoked.
-    pub fn has_revoked_head(&self, channel: &str) -> bool {
-        self.core.records.channels.has_revoked_head(channel)
-    }
-
     /// Returns a channel's highest accepted generation, durable or not.
     pub fn generation(&self, channel: &str) -> u64 {
         self.core.records.channels.generation(channel)

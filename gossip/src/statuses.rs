@@ -294,8 +294,7 @@ impl Statuses {
     }
 }
 
-/// Splits records into lists that fit a frame. A long status gets its own frame, so that an older agent that
-/// drops it loses nothing else.
+/// Splits records into lists that fit a frame. A long status gets its own frame.
 fn frames<T>(records: Vec<T>, status: impl Fn(&T) -> &NodeStatus) -> Vec<Vec<T>> {
     let is_long = |record: &T| status(record).bytes.len() > LEGACY_STATUS_BYTES_MAX;
     let mut frames: Vec<Vec<T>> = Vec::new();

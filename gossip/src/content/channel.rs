@@ -40,8 +40,6 @@ pub(crate) struct Checked {
     targets: Vec<BundleRef>,
     /// The verification error, if the record is revoked.
     revoked: Option<Fault>,
-    /// Whether a bridge's directive in the chain carries the head of a revoked publisher.
-    has_revoked_head: bool,
 }
 
 impl ChannelRecord {
@@ -56,8 +54,7 @@ type Order = (u64, bool, Digest);
 
 impl Checked {
     fn verified(record: ChannelRecord, verify: &dyn Verify) -> Result<Checked, Fault> {
-        let checked = Checked::new(record, |signed| verify.directive(signed))?;
-        Ok(Checked { has_revoked_head: has_revoked_head(&checked.record, verify), ..checked })
+        Checked::new(record, |signed| verify.directive(signed))
     }
 
     fn new(
@@ -127,14 +124,12 @@ impl Checked {
             targets,
             record,
             revoked: None,
-            has_revoked_head: false,
         })
     }
 
     /// Verifies the signatures against the current key list.
     fn recheck(&mut self, verify: &dyn Verify) {
         self.revoked = self.record.chain.iter().find_map(|signed| verify.directive(signed).err());
-        self.has_revoked_head = has_revoked_head(&self.record, verify);
     }
 
     /// The record, unless it is revoked.
@@ -342,10 +337,6 @@ impl Channels {
         self.durable(name)?.revoked.as_ref()
     }
 
-    pub(crate) fn has_revoked_head(&self, name: &str) -> bool {
-        self.durable(name).is_some_and(|checked| checked.has_revoked_head)
-    }
-
     /// Returns the versions to which some channel can roll back, whether or not it references them.
     pub(crate) fn rollback_targets(&self) -> BTreeSet<Digest> {
         let records = self.registers.values().filter_map(|register| register.durable.as_ref());
@@ -426,11 +417,6 @@ impl Channels {
         let targets = records.flat_map(|checked| &checked.targets);
         targets.map(|target| (target.digest, target.clone())).collect()
     }
-}
-
-fn has_revoked_head(record: &ChannelRecord, verify: &dyn Verify) -> bool {
-    let directives = record.chain.iter().filter_map(|signed| Directive::decode(&signed.body).ok());
-    directives.filter_map(|one| one.delegation).any(|proof| verify.head(&proof.head).is_err())
 }
 
 fn write(name: &str, checked: &Checked, fx: &mut Effects<'_>) {

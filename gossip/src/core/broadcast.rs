@@ -5,7 +5,7 @@
 //! it only when that tree reaches it, because several trees would stop where they meet.
 //!
 //! After a change every node sends a heartbeat to two peers. A node that learns of a directive from a
-//! heartbeat, and from no tree within 100 ms, floods it. A hung host, a dead proposer or a protocol 2 watcher
+//! heartbeat, and from no tree within 100 ms, floods it. A hung host or a dead proposer
 //! thus delays the nodes downstream by about 0.3 s in an idle fleet, and by up to the 2 s heartbeat period in
 //! a busy one.
 

@@ -38,7 +38,7 @@ impl Core {
         if self.retention.gaps.with_small_logs.is_empty() {
             return Keepers::default();
         }
-        let controllers = self.overlay.controllers.iter().flatten();
+        let controllers = self.overlay.controllers.iter();
         let members: Vec<Member> =
             controllers.filter(|one| one.peer.node != self.own.node).cloned().collect();
         if !members.is_empty() {

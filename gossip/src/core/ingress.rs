@@ -5,20 +5,18 @@ use crate::interface::effects::Effects;
 use crate::interface::input::Publish;
 use crate::records::event::Event;
 use crate::types::id::{Peer, starts};
-use crate::types::member::Member;
 use crate::wire::frame::Forward;
 
 impl Core {
     /// Handles a publish from a local client.
     pub(super) fn publish(&mut self, mut publish: Publish, fx: &mut Effects<'_>) {
-        let own = if fx.config.is_ephemeral {
+        if fx.config.is_ephemeral {
             publish.has_fleet_key =
                 publish.has_fleet_key && !self.has_node_scoped_copy(&publish.event);
-            self.events.forwarder.publish(publish, fx)
+            self.events.forwarder.publish(publish, fx);
         } else {
-            Some(publish)
-        };
-        self.write(own, fx);
+            self.write([publish], fx);
+        }
     }
 
     /// Whether this node forwarded the event before its upgrade from release 0.5, which scoped every
@@ -44,11 +42,6 @@ impl Core {
         }
         let publishes = self.events.forward_host.accept(from, forward, trace, fx);
         self.write(publishes, fx);
-    }
-
-    pub(super) fn set_hosts(&mut self, hosts: Option<Vec<Member>>, fx: &mut Effects<'_>) {
-        let own = self.events.forwarder.set_hosts(hosts, fx);
-        self.write(own, fx);
     }
 
     fn write(&mut self, publishes: impl IntoIterator<Item = Publish>, fx: &mut Effects<'_>) {

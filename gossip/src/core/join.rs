@@ -168,7 +168,7 @@ impl Core {
     }
 
     fn controllers(&self) -> impl Iterator<Item = NodeId> {
-        self.overlay.controllers.iter().flatten().map(|controller| controller.peer.node)
+        self.overlay.controllers.iter().map(|controller| controller.peer.node)
     }
 
     pub(super) fn set_former_members(&mut self, awaited: BTreeSet<NodeId>, fx: &mut Effects<'_>) {

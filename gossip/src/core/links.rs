@@ -49,7 +49,7 @@ impl Core {
     /// events, or to a possible clone.
     pub(super) fn update_attachments(&mut self, fx: &mut Effects<'_>) {
         let overlay = &mut self.overlay;
-        let controllers = overlay.controllers.as_deref().unwrap_or_default();
+        let controllers = &overlay.controllers;
         let has_controller = controllers.iter().any(|one| overlay.membership.is_open(&one.peer));
         self.events.forwarder.is_cut_off &= !has_controller && !controllers.is_empty();
         let links = if self.events.forwarder.is_cut_off || overlay.membership.suspects_clone(fx) {
@@ -65,17 +65,18 @@ impl Core {
             self.view_changed(old_view, joined, fx);
         }
         if fx.config.is_ephemeral {
-            self.set_hosts(self.reachable_hosts(), fx);
+            let hosts = self.reachable_hosts();
+            self.events.forwarder.set_hosts(hosts, fx);
         }
     }
 
     /// Returns the nodes to which an ephemeral node forwards its events. An attached one prefers the controllers
     /// that it has reached, and failing those its long-lived anchors.
-    fn reachable_hosts(&self) -> Option<Vec<Member>> {
+    fn reachable_hosts(&self) -> Vec<Member> {
         let (membership, controllers) =
-            (&self.overlay.membership, self.overlay.controllers.clone()?);
+            (&self.overlay.membership, self.overlay.controllers.clone());
         if !membership.is_attached() || controllers.is_empty() {
-            return Some(controllers);
+            return controllers;
         }
         let reached: Vec<_> =
             controllers.iter().filter(|one| membership.is_open(&one.peer)).cloned().collect();
@@ -86,6 +87,6 @@ impl Core {
             .filter(|anchor| self.events.forwarder.is_cut_off && is_long_lived(anchor));
         let anchors =
             anchors.filter_map(|anchor| membership.others().get(&anchor.node).cloned()).collect();
-        [reached, anchors].into_iter().find(|hosts| !hosts.is_empty()).or(Some(controllers))
+        [reached, anchors].into_iter().find(|hosts| !hosts.is_empty()).unwrap_or(controllers)
     }
 }

@@ -14,11 +14,11 @@ use crate::Time;
 use crate::interface::effects::{Due, Effects};
 use crate::interface::input::Input;
 use crate::interface::output::{Class, Output};
-use crate::timing::{LOADING_POLL_INTERVAL, PROMPT_COMPARISON};
+use crate::timing::LOADING_POLL_INTERVAL;
 use crate::types::address::Address;
 use crate::types::id::{NodeId, Peer};
 use crate::wire::frame::Body;
-use crate::wire::join_state::JoinState;
+use crate::wire::join_state::{JoinState, LogState};
 
 /// Number of seeds that are dialled at once. One of them may be outdated or down.
 const DIALS_MAX: usize = 3;
@@ -62,10 +62,11 @@ impl Core {
             }
             Input::Received { from, ref frame } => match frame.body {
                 Body::Heartbeat { root, .. } => _ = self.compare_roots(from, root, fx),
-                // A release before 0.11 gives no age. Its vector counts for the requests that it follows promptly.
-                Body::Summary { ref page, state, .. } => {
-                    let age = state.unchanged_ms.map_or(PROMPT_COMPARISON, Duration::from_millis);
-                    self.events.marks.record_unchanged(fx.now.minus(age), &page.entries);
+                Body::Summary {
+                    ref page, state: LogState { unchanged_ms: Some(age), .. }, ..
+                } => {
+                    let since = fx.now.minus(Duration::from_millis(age));
+                    self.events.marks.record_unchanged(since, &page.entries);
                 }
                 Body::AwaitsMembers => _ = loading.waiting.insert(from.node, fx.now),
                 ref body if is_about_records(body) => return Some(input),

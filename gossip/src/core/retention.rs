@@ -162,7 +162,7 @@ impl Core {
         &mut self,
         peer: Peer,
         incarnations: Vec<Dropped>,
-        (lamport, has_keys): (u64, bool),
+        lamport: u64,
         fx: &mut Effects<'_>,
     ) {
         if let Some(invalid) = incarnations.iter().find(|gap| !gap.is_valid()) {
@@ -172,7 +172,7 @@ impl Core {
         self.observe_lamport(lamport, Some(peer), fx);
         // Another peer may still have the events, and must be asked before the gap is accepted.
         self.sync.anti_entropy.end_lease(peer);
-        if has_keys && !fx.config.defects.gap_without_keys.is_on() {
+        if !fx.config.defects.gap_without_keys.is_on() {
             self.retention.gaps.with_keys.insert(peer);
         }
         self.accept_gaps(peer, incarnations, fx);

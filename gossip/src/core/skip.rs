@@ -51,7 +51,7 @@ impl Core {
         if skip.is_active() && skip.targets_count() < STREAMS_MAX {
             skip.limit(&mut offer, fx.now);
             offer.retain(|prefix| prefix.seq > 0);
-            self.on_gaps(peer, offer, (lamport, true), fx);
+            self.on_gaps(peer, offer, lamport, fx);
         }
     }
 

@@ -91,7 +91,7 @@ pub(crate) struct Overlay {
     pub(crate) membership: Membership,
     pub(crate) view: View,
     /// See [`Input::Hosts`](crate::Input::Hosts).
-    pub(super) controllers: Option<Vec<Member>>,
+    pub(super) controllers: Vec<Member>,
     pub(crate) trees: Trees,
     pub(crate) recent_origins: RecentOrigins,
     /// Send times of the unanswered echo requests to new peers.
@@ -221,7 +221,7 @@ impl Core {
             overlay: Overlay {
                 membership: Membership::new(config, own, membership::seed(seed)),
                 view: View::default(),
-                controllers: Some(Vec::new()),
+                controllers: Vec::new(),
                 trees: Trees::new(Kind::Updates, node),
                 recent_origins: RecentOrigins::default(),
                 echoes: BTreeMap::new(),

@@ -49,7 +49,7 @@ struct Pending {
 pub(crate) struct Forwarder {
     own: Peer,
     /// See [`crate::Input::Hosts`].
-    hosts: Option<Vec<Member>>,
+    hosts: Vec<Member>,
     host: Option<Member>,
     /// Time of the host's last response, or of the first request after an idle period.
     last_seen: Time,
@@ -72,7 +72,7 @@ impl Forwarder {
     pub(crate) fn new(own: Peer, confirmed: VersionVector) -> Forwarder {
         Forwarder {
             own,
-            hosts: Some(Vec::new()),
+            hosts: Vec::new(),
             host: None,
             last_seen: Time::ZERO,
             paused_until: Time::ZERO,
@@ -85,12 +85,8 @@ impl Forwarder {
         }
     }
 
-    /// Queues a publish for forwarding. Returns it if this node must publish it locally.
-    pub(crate) fn publish(
-        &mut self,
-        mut publish: Publish,
-        fx: &mut Effects<'_>,
-    ) -> Option<Publish> {
+    /// Queues a publish for forwarding.
+    pub(crate) fn publish(&mut self, mut publish: Publish, fx: &mut Effects<'_>) {
         let (request, has_key) = (publish.request, publish.event.key.is_some());
         let unique = [self.own.boot.to_le_bytes(), request.to_le_bytes(), [0; 8]].concat();
         let is_fleet_wide = publish.has_fleet_key
@@ -98,9 +94,6 @@ impl Forwarder {
             && !fx.config.defects.retry_keys_per_node.is_on();
         publish.event.mark_forwarded(if is_fleet_wide { ANY_NODE } else { self.own.node }, &unique);
         publish.event.key.take_if(|_| fx.config.defects.forward_without_key.is_on() && !has_key);
-        if self.hosts.is_none() {
-            return Some(publish);
-        }
         let checked = match encoded_bytes(&publish.context) {
             actual_bytes if actual_bytes > CONTEXT_BYTES_MAX => Err(PublishError::TooLarge {
                 subject: "cursor",
@@ -111,7 +104,7 @@ impl Forwarder {
         };
         if let Err(error) = checked {
             fx.out.push(Output::Published { request, result: Err(error) });
-            return None;
+            return;
         }
         if self.pending.is_empty() {
             self.last_seen = fx.now;
@@ -120,26 +113,17 @@ impl Forwarder {
         let pending =
             Pending { publish, queued_at: fx.now, deadline, sent_deps: None, may_be_stored: false };
         self.pending.insert(request, pending);
-        None
     }
 
-    /// Replaces the hosts. Returns the publishes that this node has to publish itself from now on.
-    pub(crate) fn set_hosts(
-        &mut self,
-        hosts: Option<Vec<Member>>,
-        fx: &mut Effects<'_>,
-    ) -> Vec<Publish> {
+    pub(crate) fn set_hosts(&mut self, hosts: Vec<Member>, fx: &mut Effects<'_>) {
         if self.hosts == hosts {
-            return Vec::new();
+            return;
         }
         self.hosts = hosts;
-        let hosts = self.hosts.as_deref().unwrap_or_default();
-        if self.host.as_ref().is_none_or(|host| !hosts.contains(host)) {
-            let host = hosts.get(fx.pick(hosts.len())).cloned();
+        if self.host.as_ref().is_none_or(|host| !self.hosts.contains(host)) {
+            let host = self.hosts.get(fx.pick(self.hosts.len())).cloned();
             self.switch(host, fx.now);
         }
-        let own = self.pending.extract_if(.., |_, _| self.hosts.is_none());
-        own.map(|(_, one)| Publish { timeout: one.deadline.since(fx.now), ..one.publish }).collect()
     }
 
     fn switch(&mut self, host: Option<Member>, now: Time) {
@@ -152,7 +136,7 @@ impl Forwarder {
     fn fail_over(&mut self, failure: &str, now: Time) {
         let Some(failed) = self.host.take() else { return };
         self.failure = Some(format!("the controller at {} {failure}", failed.addr));
-        let hosts = self.hosts.as_deref().unwrap_or_default();
+        let hosts = &self.hosts;
         let next =
             hosts.iter().cycle().take(2 * hosts.len()).skip_while(|host| **host != failed).nth(1);
         self.switch(next.cloned(), now);

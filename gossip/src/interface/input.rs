@@ -75,8 +75,8 @@ pub enum Input {
     /// A local client publishes several events, in order. They share a write.
     PublishAll(Vec<Publish>),
     /// The controllers: a node that lacks links attaches to them, and an ephemeral one forwards its publishes to
-    /// them. `None` if every live one runs a release before 0.5, in which case it publishes on its own stream.
-    Hosts(Option<Vec<Member>>),
+    /// them.
+    Hosts(Vec<Member>),
     /// The long-lived members whose logs a restarted controller must compare before it is current. The first list
     /// begins that wait, and later ones replace it; an empty one ends it. See [`crate::Replica::awaits_former_members`].
     FormerMembers(BTreeSet<NodeId>),

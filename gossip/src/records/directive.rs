@@ -21,19 +21,17 @@ pub use self::lineage::{LINE_MAX, Lineage, Unreported};
 use self::policy::{DelegationProof, POLICY_FORMAT};
 pub use self::reason::{Cause, NO_MATCH_PLAYED, Origin, Reason, WITHDRAWN, lacks_matches};
 use self::rollout::{Limits, Rollout};
+use crate::records::earlier_formats::DirectiveV1;
 use crate::records::head::BundleRef;
 use crate::types::element::Element;
 use crate::types::fault::Fault;
 use crate::types::signature::Signature;
 
-/// The default directive format. Format 1 is still read: directives of the initial 0.1.0 build remain stored,
-/// and its command line may still sign new ones.
+/// The default directive format. Format 1 is only read.
 pub const DIRECTIVE_FORMAT: u16 = 2;
-/// The format of a directive with a [`DelegationProof`]. Other directives use [`DIRECTIVE_FORMAT`], which every agent
-/// reads.
+/// The format of a directive with a [`DelegationProof`]. Other directives use [`DIRECTIVE_FORMAT`].
 pub const DELEGATED_FORMAT: u16 = 3;
-/// The format with extension fields. Agents before 0.2 cannot read it, so it is written only for what the
-/// older formats cannot express.
+/// The format with extension fields. It is written only for what the lower formats cannot express.
 pub const EXTENDED_FORMAT: u16 = 4;
 /// Maximum size of an encoded directive. An operator's directive is limited to [`PLAN_BYTES_MAX`], because
 /// the leader's directives embed it.
@@ -138,56 +136,10 @@ pub struct Directive {
     /// The rollback candidates and the completion state of rollbacks. Needs [`EXTENDED_FORMAT`].
     #[serde(skip)]
     pub lineage: Lineage,
-    /// Whether [`Limits::rolls_back_on_stall`] is set, and encoded as a field that agents before 0.8 skip. Only the
-    /// leader acts on it, and a required field would lock older hosts out for as long as the chain has the plan.
+    /// Whether [`Limits::rolls_back_on_stall`] is set, and encoded as an optional field rather than a required
+    /// one. Stored directives have both encodings.
     #[serde(skip)]
     pub is_on_stall_optional: bool,
-}
-
-/// A directive of format 1. No program ever wrote one with a rollout.
-#[derive(Deserialize)]
-struct DirectiveV1 {
-    format: u16,
-    channel: String,
-    generation: u64,
-    target: BundleRef,
-    rollout: Option<Never>,
-    freeze: bool,
-    previous: Option<Digest>,
-    break_glass: bool,
-    actor: String,
-    writer: String,
-    reason: String,
-    time_ms: u64,
-}
-
-#[derive(Deserialize)]
-enum Never {}
-
-impl From<DirectiveV1> for Directive {
-    fn from(old: DirectiveV1) -> Directive {
-        Directive {
-            format: old.format,
-            channel: old.channel,
-            generation: old.generation,
-            target: old.target,
-            rollout: old.rollout.map(|never| match never {}),
-            freeze: old.freeze,
-            previous: old.previous,
-            break_glass: old.break_glass,
-            actor: old.actor,
-            writer: old.writer,
-            reason: old.reason,
-            time_ms: old.time_ms,
-            prior: Vec::new(),
-            quarantined: Vec::new(),
-            plan: None,
-            delegation: None,
-            deleted: false,
-            lineage: Default::default(),
-            is_on_stall_optional: false,
-        }
-    }
 }
 
 impl Directive {

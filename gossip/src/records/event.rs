@@ -3,15 +3,13 @@
 //! A batch is the unit of commit, signature, transmission and deduplication. Its bytes are signed and
 //! hashed as received, never re-encoded.
 
-pub mod format1;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use cairn_merkle::{Digest, decode};
 
-use self::format1::OldSignedBatch;
 use crate::causality::vector::VersionVector;
+use crate::records::earlier_formats;
 use crate::records::keys::{KeyDigest, KeyKind};
 use crate::types::element::{Element, appended, is_default};
 use crate::types::fault::Fault;
@@ -56,7 +54,6 @@ pub struct Event {
     pub idempotency: Option<[u8; 16]>,
     /// The publisher's wall clock, milliseconds since the Unix epoch. Never used for ordering.
     pub time_ms: u64,
-    /// Releases before 0.5 ignore this field.
     #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
     pub routing: Routing,
 }
@@ -274,12 +271,6 @@ impl Element for SignedBatch {
     const NAME: &'static str = "signed batch";
 }
 
-impl From<OldSignedBatch> for SignedBatch {
-    fn from(old: OldSignedBatch) -> SignedBatch {
-        SignedBatch { format: 1, body: old.body, key: old.key, signature: old.signature }
-    }
-}
-
 impl SignedBatch {
     /// Returns the payload hash. A dot must never have two different digests.
     pub fn digest(&self) -> Digest {
@@ -292,7 +283,7 @@ impl SignedBatch {
     /// Decodes only the leading stream and first sequence number, so that a duplicate costs no full decode.
     pub(crate) fn peek(&self) -> Result<(Stream, u64), Fault> {
         let start = match self.format {
-            1 => format1::peek(&self.body),
+            1 => earlier_formats::peek_batch(&self.body),
             _ => decode::take_from_bytes(&self.body).map(|(start, _)| start),
         };
         start.map_err(|e| Fault::malformed("batch", &e))
@@ -307,7 +298,7 @@ impl SignedBatch {
             });
         }
         match self.format {
-            1 => format1::batch(&self.body)?.check(),
+            1 => earlier_formats::batch(&self.body)?.check(),
             BATCH_FORMAT => {
                 // Trailing fields come from a later release and may be skipped.
                 let (batch, _trailing) = decode::take_from_bytes::<Batch>(&self.body)

@@ -36,7 +36,7 @@ impl Notice {
     /// A channel's timer checkpoint. The leader updates it every few minutes, so it is excluded from the
     /// content root and sent on each new connection instead.
     pub const TIMERS: u8 = 4;
-    /// The rollbacks that were reported as done. It is outside the content root, because agents before 0.6 drop it.
+    /// The rollbacks that were reported as done. It is outside the content root.
     pub const RECEIPT: u8 = 5;
     /// A webhook's undelivered messages. Like a receipt, it is outside the content root.
     pub const OUTBOX: u8 = 6;

@@ -12,7 +12,7 @@ use crate::types::time::Time;
 
 /// Maximum size of a node's status. A longer status is truncated if set locally, and rejected if received.
 pub const STATUS_BYTES_MAX: usize = 48 * 1024;
-/// The status size limit of agents before 0.2, which drop a frame with a longer status.
+/// Maximum size of a joining node's status, and of a status that shares a frame with others.
 pub const LEGACY_STATUS_BYTES_MAX: usize = 1024;
 /// Maximum number of records in a [`Body::Status`](crate::Body::Status).
 pub const STATUSES_MAX: usize = 32;
@@ -27,7 +27,7 @@ pub struct NodeStatus {
     pub seq: u64,
     /// Opaque; at most [`STATUS_BYTES_MAX`].
     pub bytes: Bytes,
-    /// See [`crate::Config::is_ephemeral`]. Releases before 0.5 drop it.
+    /// See [`crate::Config::is_ephemeral`].
     #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
     pub is_ephemeral: bool,
 }

@@ -1,7 +1,7 @@
 //! Tombstones: events which record that every copy of a timer's event was lost.
 //!
 //! A consumer that has not seen the lost event receives a gap instead of the tombstone. A tombstone is
-//! addressed to a channel that cannot exist, so agents before 0.6 never deliver it.
+//! addressed to a channel that cannot exist.
 
 use crate::records::event::{EventKey, TIMER_SCOPE};
 use crate::types::id::Dot;

@@ -36,13 +36,13 @@ macro_rules! id16 {
 
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "{:032x}", u128::from_be_bytes(self.0))
+                write!(f, "{:x}", base16ct::HexDisplay(&self.0))
             }
         }
 
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0[..4].iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+                write!(f, "{:x}", base16ct::HexDisplay(&self.0[..4]))
             }
         }
 
@@ -195,16 +195,8 @@ impl FromStr for Dot {
 }
 
 fn hex16(text: &str) -> Option<[u8; 16]> {
-    let text = text.as_bytes();
-    if text.len() != 32 {
-        return None;
-    }
     let mut bytes = [0; 16];
-    for (byte, pair) in bytes.iter_mut().zip(text.as_chunks::<2>().0) {
-        let digit = |c: u8| char::from(c).to_digit(16);
-        *byte = u8::try_from(digit(pair[0])? * 16 + digit(pair[1])?).ok()?;
-    }
-    Some(bytes)
+    (base16ct::mixed::decode(text, &mut bytes).ok()?.len() == 16).then_some(bytes)
 }
 
 #[cfg(test)]

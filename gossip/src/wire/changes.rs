@@ -15,7 +15,7 @@ use crate::wire::patch;
 /// Maximum size of the dictionary that the patches of one message share.
 const DICTIONARY_BYTES_MAX: usize = 512;
 
-/// Maximum total size of a message's patches after unpacking. More would not fit a frame of protocol 2.
+/// Maximum total size of a message's patches after unpacking. It equals the limit of a frame.
 const UNPACKED_BYTES_MAX: usize = 64 * 1024;
 
 /// Returns a 32-bit identifier for one boot of a node.

@@ -42,14 +42,12 @@ pub const FRAME_BYTES_MAX: usize = 64 * 1024;
 /// Maximum length of a trace context (a W3C `traceparent` is 55). Longer contexts are rejected.
 pub const TRACE_BYTES_MAX: usize = 64;
 pub const FLAG_TRACE: u8 = 1;
-/// Everything after the flags is compressed, from protocol 4 on. The shell compresses such frames, and expands
-/// them before they are decoded.
+/// Everything after the flags is compressed. The shell compresses such frames, and expands them before they are
+/// decoded.
 pub const FLAG_DEFLATED: u8 = 2;
-/// The oldest supported protocol. Only the initial 0.1.0 build, which was limited to one machine, used
-/// protocol 1.
-pub const PROTOCOL_MIN: u16 = 2;
-/// The newest supported protocol. 3 adds [`Body::PackedStatusBatch`] to 2; 4 adds [`FLAG_DEFLATED`], and the
-/// kinds from [`Body::ReferableRequest`] on; 5 adds those from [`Body::Attach`] on, and the shell's path test.
+/// The oldest supported protocol. Releases 0.8 and later speak it.
+pub const PROTOCOL_MIN: u16 = 5;
+/// The newest supported protocol.
 pub const PROTOCOL_MAX: u16 = 5;
 /// Maximum total size of the batches in one [`Body::Events`].
 pub const EVENTS_BYTES_MAX: usize = 56 * 1024;
@@ -81,12 +79,12 @@ pub struct Hello {
     pub addr: Address,
     /// The sender's display name.
     pub name: String,
-    /// The sender's fleet, once it has one; agents before 0.3 send none. A node that joins a fleet later
+    /// The sender's fleet, once it has one. A node that joins a fleet later
     /// repeats its handshake on every link, before it sends any of that fleet's data.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
     pub fleet: Option<FleetId>,
     /// The channels that games read from the sender, so that a node which rejects the connection can report
-    /// the impact. Sent only with `fleet`, from release 0.6 on.
+    /// the impact. Sent only with `fleet`.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
     pub game_channels: Option<Vec<String>>,
 }
@@ -97,10 +95,9 @@ impl Hello {
         Peer { node: NodeId::of_key(&self.key), boot: self.boot }
     }
 
-    /// Returns the highest protocol that both sides support.
-    pub fn protocol(&self) -> Option<u16> {
-        let highest = self.protocol_max.min(PROTOCOL_MAX);
-        (highest >= self.protocol_min.max(PROTOCOL_MIN)).then_some(highest)
+    /// Returns whether both sides support some protocol.
+    pub fn has_common_protocol(&self) -> bool {
+        self.protocol_max.min(PROTOCOL_MAX) >= self.protocol_min.max(PROTOCOL_MIN)
     }
 }
 
@@ -128,7 +125,7 @@ pub struct Forward {
     pub replicas: u8,
     pub timeout_ms: u32,
     /// The sender has no record of earlier events. It may have replaced a node that published some, so the
-    /// events are ordered after the receiver's whole log. Sent from release 0.6 on.
+    /// events are ordered after the receiver's whole log.
     #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
     pub is_first: bool,
 }
@@ -188,7 +185,6 @@ pub enum Body {
         root: Digest,
         /// [`VersionVector::digest`].
         vector: Digest,
-        /// Sent from release 0.5 on.
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
         state: LogState,
     },
@@ -201,7 +197,6 @@ pub enum Body {
         page: VectorPage,
         /// Whether the receiver should answer with its own page when the sender has more.
         reply: bool,
-        /// Sent from release 0.5 on.
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
         state: LogState,
     },
@@ -275,7 +270,7 @@ pub enum Body {
         /// The evicted prefix of each incarnation.
         #[serde(with = "crate::types::element")]
         incarnations: Vec<Dropped>,
-        /// Whether the sender answers [`Body::EvictedRequest`]. Sent from release 0.6 on.
+        /// Always set: release 0.11 sends a [`Body::EvictedRequest`] only if it is.
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
         has_keys: bool,
     },
@@ -329,7 +324,8 @@ pub enum Body {
     StatusRequest(Vec<u32>),
     /// The response to [`Body::StatusRequest`]: at most [`crate::records::status::STATUSES_MAX`].
     Status(#[serde(with = "crate::types::element")] Vec<NodeStatus>),
-    /// A batch of status updates that the aggregator broadcasts. Relayed unchanged.
+    /// A batch of status updates that the aggregator broadcasts. Only received: release 0.11 sends it in place of a
+    /// [`Body::PackedStatusBatch`] that it queues while it dials.
     StatusBatch {
         aggregator: Peer,
         /// Sequence number within the aggregator's boot.
@@ -340,14 +336,14 @@ pub enum Body {
     /// resets the link's graft and prune state, since the peer may not have noticed that an earlier
     /// connection ended.
     Echo { is_reply: bool },
-    /// A compact [`Body::StatusBatch`], from protocol 3 on.
+    /// A compact [`Body::StatusBatch`].
     PackedStatusBatch {
         aggregator: Peer,
         /// Sequence number within the aggregator's boot.
         number: u64,
         packed: Packed,
     },
-    /// A [`Body::BlobRequest`] that may be answered with a [`Body::Referral`], from protocol 4 on.
+    /// A [`Body::BlobRequest`] that may be answered with a [`Body::Referral`].
     ReferableRequest {
         digest: Digest,
         offset: u32,
@@ -356,7 +352,7 @@ pub enum Body {
     },
     /// Redirects a blob request to a peer to which the sender has already served the blob.
     Referral { digest: Digest, peer: Peer },
-    /// A query about a node's games, from protocol 4 on. The shell handles it.
+    /// A query about a node's games. The shell handles it.
     Query {
         /// Correlates the reply.
         id: u64,
@@ -391,24 +387,23 @@ pub enum Body {
         /// `(digest, base digest, patch)` for the envelope and each new blob.
         parts: Vec<(Digest, Digest, Bytes)>,
     },
-    /// A status that takes effect only once its node is down. Releases before 0.5.1 skip it.
+    /// A status that takes effect only once its node is down.
     StatusBackup(NodeStatus),
     /// Requests the topics and keys of the evicted events after each of these dots.
     EvictedRequest(Vec<Dot>),
     /// The response to [`Body::EvictedRequest`], for as many streams as fit.
     Evicted(#[serde(with = "crate::types::element")] Vec<EvictedPage>),
-    /// The sender's Lamport time, which carries its [era](crate::causality::era). Releases before 0.6 skip it.
+    /// The sender's Lamport time, which carries its [era](crate::causality::era).
     Lamport(u64),
-    /// The sender is about to stop, and has sent its last status. Releases before 0.7 skip it.
+    /// The sender is about to stop, and has sent its last status.
     Leave,
-    /// Details on their way to the aggregator or, if `is_final`, to a recipient. Releases before 0.7 skip it.
+    /// Details on their way to the aggregator or, if `is_final`, to a recipient.
     StatusDetails {
         #[serde(with = "crate::types::element")]
         all: Vec<Details>,
         is_final: bool,
     },
-    /// Asks the receiver to keep the sender in its view, or with `None` ends that. Releases before 0.8 skip this
-    /// kind and the later ones.
+    /// Asks the receiver to keep the sender in its view, or with `None` ends that.
     Attach(Option<Attachment>),
     /// An indirect probe that follows attachments, or its acknowledgment on the same path back.
     RoutedProbe {
@@ -438,7 +433,7 @@ pub enum Body {
         incarnations: Vec<Dropped>,
     },
     /// The sender is a restarted controller, and its sites may have different events. A joining receiver takes its
-    /// join point only from a controller. Releases before 0.9 skip this kind and the later ones.
+    /// join point only from a controller.
     AwaitsMembers,
     /// Requests the receiver's wall clock, or answers that request. The shell handles it.
     ClockCheck {
@@ -521,24 +516,6 @@ impl Frame {
     pub fn new(body: Body) -> Frame {
         Frame { trace: None, body }
     }
-
-    /// Returns a substitute frame if the peer's `protocol` does not support this one.
-    pub fn downgraded(&self, protocol: u16) -> Option<Frame> {
-        match self.body {
-            Body::PackedStatusBatch { aggregator, number, ref packed } if protocol < 3 => {
-                Some(Frame::new(Body::StatusBatch {
-                    aggregator,
-                    number,
-                    updates: packed.unpack().ok()?,
-                }))
-            }
-            Body::ReferableRequest { digest, offset, length } if protocol < 4 => {
-                let body = Body::BlobRequest { digest, offset, length };
-                Some(Frame { trace: self.trace.clone(), body })
-            }
-            _ => None,
-        }
-    }
 }
 
 /// Packs batches, in order, into as few [`Body::Events`] frames as the size limit allows.
@@ -588,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn game_channels_follow_the_hello_of_earlier_releases() {
+    fn game_channels_are_appended_to_the_hello() {
         let earlier = Hello { fleet: Some(FleetId([7; 16])), ..hello() };
         let later = Hello { game_channels: Some(vec!["h/p".to_owned()]), ..earlier.clone() };
         let bytes = |hello: &Hello| postcard::to_vec(hello).unwrap();
@@ -596,12 +573,13 @@ mod tests {
     }
 
     #[test]
-    fn negotiates_the_highest_common_protocol() {
-        let negotiate =
-            |protocol_min, protocol_max| Hello { protocol_min, protocol_max, ..hello() }.protocol();
-        assert_eq!(negotiate(PROTOCOL_MIN, PROTOCOL_MAX + 5), Some(PROTOCOL_MAX));
-        assert_eq!(negotiate(1, PROTOCOL_MIN), Some(PROTOCOL_MIN));
-        assert_eq!(negotiate(PROTOCOL_MAX + 1, PROTOCOL_MAX + 2), None);
-        assert_eq!(negotiate(1, PROTOCOL_MIN - 1), None);
+    fn the_ranges_of_protocols_must_overlap() {
+        let accepts = |protocol_min, protocol_max| {
+            Hello { protocol_min, protocol_max, ..hello() }.has_common_protocol()
+        };
+        assert!(accepts(PROTOCOL_MIN, PROTOCOL_MAX + 5));
+        assert!(accepts(2, 5), "releases 0.8 to 0.11");
+        assert!(!accepts(2, 4), "release 0.7");
+        assert!(!accepts(PROTOCOL_MAX + 1, PROTOCOL_MAX + 2));
     }
 }

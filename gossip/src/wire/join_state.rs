@@ -9,7 +9,7 @@ use crate::types::element::appended;
 pub struct LogState {
     pub join: JoinState,
     /// The time since the vector last advanced, or since the sender started if that is shorter. All its events are
-    /// therefore at least this old. Sent from release 0.11 on.
+    /// therefore at least this old.
     #[serde(deserialize_with = "appended", skip_serializing_if = "Option::is_none")]
     pub unchanged_ms: Option<u64>,
 }
@@ -23,7 +23,7 @@ impl From<JoinState> for LogState {
 /// Whether a peer may take its join point from this node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinState {
-    /// The log is current. Also assumed for releases before 0.5, which do not report a state.
+    /// The log is current.
     #[default]
     Current,
     /// The node has just started, and expects nobody to know more.

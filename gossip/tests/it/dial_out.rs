@@ -44,7 +44,7 @@ fn fleet(is_dialable: fn(u8, u8) -> bool, configure: fn(&mut Config)) -> Net {
     (10..36).filter(|n| n % 10 < 8).for_each(|n| net.boot(n, Disk::default()));
     let controller = Member { peer: net.peer(1), addr: addr(1) };
     for n in Vec::from_iter(net.nodes.keys().copied()) {
-        net.input(n, Input::Hosts(Some(vec![controller.clone()])));
+        net.input(n, Input::Hosts(vec![controller.clone()]));
         net.input(n, Input::SetStatus(vec![n].into()));
     }
     net.run(20_000);
@@ -190,7 +190,7 @@ fn name_controllers(net: &mut Net, controllers: &[u8]) {
     for n in Vec::from_iter(net.nodes.keys().copied()) {
         let others = controllers.iter().filter(|controller| **controller != n);
         let others = others.map(|other| Member { peer: net.peer(*other), addr: addr(*other) });
-        net.input(n, Input::Hosts(Some(others.collect())));
+        net.input(n, Input::Hosts(others.collect()));
     }
 }
 

@@ -6,7 +6,7 @@ use std::fmt::Debug;
 use bytes::Bytes;
 use cairn_gossip::changes::{Change, Details, StatusUpdates};
 use cairn_gossip::directive::Quarantined;
-use cairn_gossip::event::format1::OldSignedBatch;
+use cairn_gossip::earlier_formats::SignedBatchV1;
 use cairn_gossip::evicted::{EvictedPage, Label};
 use cairn_gossip::frame::{Attachment, Forward, KINDS, Outcome, Record, VectorPage};
 use cairn_gossip::notice::Signed;
@@ -106,7 +106,7 @@ fn signed_batch_v2() {
 #[test]
 fn signed_batch_v1() {
     let sample = from_hex(include_str!("golden/signed-batch-1.hex"));
-    let signed = SignedBatch::from(postcard::from_bytes::<OldSignedBatch>(&sample).unwrap());
+    let signed = SignedBatch::from(postcard::from_bytes::<SignedBatchV1>(&sample).unwrap());
     let seen = [(stream(0xaa, 0, 1), 17), (stream(0xbb, 0, 4), 300)];
     let expected = Batch {
         stream: stream(0xaa, 0, 3),

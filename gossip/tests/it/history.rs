@@ -130,7 +130,7 @@ fn small_logs_cause_no_gap_for_events_that_a_controller_has() {
     };
     net.partition(&[1], &[SIDECAR]);
     net.boot(SIDECAR, Disk::default());
-    net.input(SIDECAR, Input::Hosts(Some(vec![Member { peer: net.peer(1), addr: addr(1) }])));
+    net.input(SIDECAR, Input::Hosts(vec![Member { peer: net.peer(1), addr: addr(1) }]));
     net.run(8_000);
     net.blocked.clear();
     net.until(15_000, "agree", Net::vectors_agree);

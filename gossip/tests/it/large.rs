@@ -61,17 +61,6 @@ fn hung_peer_does_not_cost_one_timeout_per_blob() {
 }
 
 #[test]
-#[ignore = "slow: a large fleet, or a long time"]
-fn peers_without_referral_support_interoperate() {
-    for older in [&[1][..], &[2, 3, 4, 5]] {
-        let mut net = joined(10);
-        net.on_protocol_3.extend(older);
-        let digest = publish(&mut net, 100);
-        await_stored(&mut net, 10_000, digest);
-    }
-}
-
-#[test]
 fn small_bundle_overtakes_large_bundle() {
     for seed in 2..6 {
         let mut net = joined(2);

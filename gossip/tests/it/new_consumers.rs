@@ -60,26 +60,9 @@ fn peers_that_restarted_after_the_request_prove_nothing() {
 }
 
 #[test]
-fn an_older_peer_causes_a_gap_only_if_it_is_late() {
-    for is_late in [false, true] {
-        let mut net = fleet();
-        net.before_0_11 = [1, 2].into();
-        if is_late {
-            net.partition(&[1, 2], &[5]);
-        }
-        net.boot(5, Disk::default());
-        let request = net.wait_as_consumer(5);
-        net.run(3_000);
-        assert_eq!(start(&mut net, &request), (1, is_late));
-    }
-}
-
-#[test]
 fn a_request_that_awaited_the_log_skips_the_downtime_and_gets_a_gap_for_any_later_event() {
-    for (is_quiet, has_older_peers) in [(true, false), (false, false), (true, true), (false, true)]
-    {
+    for is_quiet in [true, false] {
         let mut net = fleet();
-        net.before_0_11.extend([1, 2].into_iter().filter(|_| has_older_peers));
         net.boot(5, Disk::default());
         net.until(5_000, "caught up", |net| net.joined() && net.vectors_agree());
         let stored = net.crash(5);

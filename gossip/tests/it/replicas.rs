@@ -452,7 +452,7 @@ fn rejoining_node_receives_kill_switches_before_directives() {
     net.until(5_000, "node 3 has both", |net| has_directive(net, 3));
 }
 
-/// Older agents do not support timer checkpoints, so checkpoints must not cause a root mismatch.
+/// Timer checkpoints change every few minutes, so they must not cause a root mismatch.
 #[test]
 fn timer_checkpoints_replicate_outside_content_root() {
     let mut net = joined(3);
@@ -620,7 +620,7 @@ fn forwarded_retry_is_answered_only_once_its_position_is_durable() {
         let mut net = Net::new(2, |config| config.is_ephemeral = config.addr == addr(2));
         net.until(10_000, "both join", Net::joined);
         let host = cairn_gossip::Member { peer: net.peer(1), addr: addr(1) };
-        net.input(2, Input::Hosts(Some(vec![host])));
+        net.input(2, Input::Hosts(vec![host]));
         net.hung_disk = hung_disk;
         for request in [1, 2] {
             let mut retried = event("t");

@@ -134,7 +134,7 @@ fn single_gap_report_for_live_publisher_is_ignored() {
     for _ in 0..8 {
         for n in [1, 2] {
             let frame =
-                Frame::new(Body::Gaps { lamport: 0, incarnations: gaps.clone(), has_keys: false });
+                Frame::new(Body::Gaps { lamport: 0, incarnations: gaps.clone(), has_keys: true });
             net.input(n, Input::Received { from: net.peer(3), frame });
         }
         net.run(5_000);

@@ -1,8 +1,6 @@
 //! Cursor format 2: the GC horizon, then groups of an epoch and its `(tag, sequence number)` pairs.
 //!
-//! During an upgrade, consumers take their cursors to agents of release 0.5, which reject trailing
-//! bytes and other formats. They ignore a group without pairs, so such groups carry the
-//! [`Extension`], four bytes in each epoch field.
+//! Groups without pairs carry the [`Extension`], four bytes in each epoch field.
 
 use cairn_merkle::decode;
 use serde::{Deserialize, Serialize};

@@ -12,7 +12,7 @@ use crate::records::head::BundleRef;
 /// Maximum rollback history. It exceeds Helm's revision history and the controllers' version retention.
 pub const LINE_MAX: usize = 24;
 
-/// The extension fields for rollbacks, which agents before 0.6 skip. A leader's directive inherits them from
+/// The optional extension fields for rollbacks. A leader's directive inherits them from
 /// its plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {

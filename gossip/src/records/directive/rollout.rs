@@ -133,7 +133,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Returns whether it has a limit that releases before 0.11 skip.
+    /// Returns whether it has a limit on requests.
     #[must_use]
     pub fn limits_requests(&self) -> bool {
         self.requests_min.is_some() || self.slowdown_max.is_some()

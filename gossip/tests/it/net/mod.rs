@@ -78,9 +78,6 @@ pub(crate) struct Net {
     pub(crate) corrupt: Option<u8>,
     /// Uplink transmission time per kilobyte of content.
     pub(crate) micros_per_kilobyte: u64,
-    pub(crate) on_protocol_3: BTreeSet<u8>,
-    /// The nodes that do not say when their vector advanced.
-    pub(crate) before_0_11: BTreeSet<u8>,
     pub(crate) trace: Vec<u64>,
     /// Whether one node can open a connection to another. Other dials time out.
     pub(crate) is_dialable: fn(u8, u8) -> bool,
@@ -135,8 +132,6 @@ impl Net {
             configure,
             corrupt: None,
             micros_per_kilobyte: 0,
-            on_protocol_3: BTreeSet::new(),
-            before_0_11: BTreeSet::new(),
             trace: Vec::new(),
             is_dialable: |_, _| true,
             distance: |_, _| 0,
@@ -489,13 +484,8 @@ impl Net {
         }
     }
 
-    fn send(&mut self, n: u8, to: u8, mut frame: Frame) {
+    fn send(&mut self, n: u8, to: u8, frame: Frame) {
         self.frames += 1;
-        if let Body::Heartbeat { state, .. } | Body::Summary { state, .. } = &mut frame.body {
-            state.unchanged_ms.take_if(|_| self.before_0_11.contains(&n));
-        }
-        let is_older = self.on_protocol_3.contains(&n) || self.on_protocol_3.contains(&to);
-        let frame = is_older.then(|| frame.downgraded(3)).flatten().unwrap_or(frame);
         let mut queued = 0;
         if let Body::BlobChunk { bytes, .. } = &frame.body {
             let node = self.nodes.get_mut(&n).unwrap();
@@ -515,7 +505,6 @@ impl Net {
         }
         // Encode and decode, to check that every frame fits and round-trips.
         let bytes = frame.encode().expect("frames fit");
-        assert!(!is_older || bytes[4] < 33, "protocol 3 has no kind {}", bytes[4]);
         let sent = self.sent.entry(frame::KIND_NAMES[usize::from(bytes[4])]).or_default();
         (sent.0, sent.1) = (sent.0 + 1, sent.1 + bytes.len() as u64);
         let fnv = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);

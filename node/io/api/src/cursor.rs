@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use cairn_gossip::event::format1::OldVector;
-use cairn_gossip::{Cursor, VersionVector};
+use cairn_gossip::Cursor;
+use cairn_gossip::earlier_formats::CursorV1;
 use cairn_merkle::decode;
 use cairn_types::problem::Problem;
 
@@ -40,8 +40,7 @@ pub fn decode(text: &str) -> Result<Cursor, Problem> {
         return Err(invalid("it is empty"));
     };
     let read = match format {
-        1 => decode::take_from_bytes::<OldVector>(rest)
-            .map(|(old, rest)| (Cursor::from(&VersionVector::from(old)), rest)),
+        1 => decode::take_from_bytes::<CursorV1>(rest).map(|(old, rest)| (Cursor::from(old), rest)),
         FORMAT => decode::take_from_bytes(rest),
         _ => {
             return Err(invalid(&format!(
@@ -58,7 +57,7 @@ pub fn decode(text: &str) -> Result<Cursor, Problem> {
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{Incarnation, NodeId, Stream};
+    use cairn_gossip::{Incarnation, NodeId, Stream, VersionVector};
 
     use super::*;
 

@@ -16,6 +16,7 @@ use crate::limits::{KEYS_MAX, NAME_BYTES_MAX, SIGNATURES_MAX};
 
 mod approval;
 mod content;
+mod earlier_formats;
 mod error;
 mod keyring;
 mod lineage;

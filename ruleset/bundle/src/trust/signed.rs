@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::key::{PublicKey, SecretKey, Signature};
 
-use super::{Draft, KeyList, Keyring, Role, TrustError};
+use super::{Draft, KeyList, Keyring, Role, TrustError, earlier_formats};
 
 /// The format of a list that [`SignedKeyList::sign`] writes: names, roles, thresholds.
 pub const KEY_LIST_FORMAT: u8 = 1;
@@ -37,19 +37,6 @@ pub(super) struct Signed {
 }
 
 impl SignedKeyList {
-    /// Signs `list` with the root key in format 1. Use a [`Draft`] for revocations, scopes and root rotation.
-    ///
-    /// # Errors
-    /// `MalformedList` if the list is invalid or uses a role that format 1 does not support.
-    pub fn sign(root: &SecretKey, list: &KeyList) -> Result<SignedKeyList, TrustError> {
-        list.check()?;
-        if list.entries.iter().any(|entry| entry.roles.contains(&Role::Bridge)) {
-            return Err(TrustError::malformed("the bridge role requires key list format 2"));
-        }
-        let list = postcard::to_vec(list).map_err(TrustError::malformed)?;
-        SignedKeyList::seal(KEY_LIST_FORMAT, root, list)
-    }
-
     pub(super) fn seal(
         format: u8,
         root: &SecretKey,
@@ -119,7 +106,7 @@ impl SignedKeyList {
     pub(super) fn decode_content(&self, root: &PublicKey) -> Result<Draft, TrustError> {
         match self.format {
             KEYRING_FORMAT => Draft::decode(&self.signed.list),
-            _ => Ok(Draft::of(*root, take_all(&self.signed.list)?)),
+            _ => earlier_formats::decode(root, &self.signed.list),
         }
     }
 }
@@ -154,7 +141,7 @@ fn check_length(actual: usize) -> Result<(), TrustError> {
     }
 }
 
-fn take_all<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, TrustError> {
+pub(super) fn take_all<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, TrustError> {
     match decode::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(TrustError::malformed(format!("{} bytes after its end", rest.len()))),

@@ -30,6 +30,8 @@ pub enum LinkError {
     OtherFleet(#[from] FleetMismatch),
     #[error("this controller has not read its fleet's id from etcd yet")]
     Unidentified,
+    #[error("the agent {name} runs Cairn 0.7 or earlier")]
+    TooOld { name: String },
     #[error(
         "no common protocol version: the peer supports {min} to {max}, this node {own_min} to \
          {own_max}"
@@ -80,7 +82,7 @@ impl LinkError {
             LinkError::NoHello | LinkError::Forged { .. } => Some("hello"),
             LinkError::OtherCluster { .. } => Some("cluster"),
             LinkError::OtherFleet(_) => Some("fleet"),
-            LinkError::OtherProtocol { .. } => Some("protocol"),
+            LinkError::TooOld { .. } | LinkError::OtherProtocol { .. } => Some("protocol"),
             LinkError::Timeout { action: "complete the handshake" | "finish a frame", .. } => {
                 Some("slow")
             }
@@ -100,6 +102,9 @@ impl LinkError {
                 Some("check the seed addresses, and that both agents have the same root.pub")
             }
             LinkError::OtherFleet(_) => Some(identity::FIX),
+            LinkError::TooOld { .. } => {
+                Some("upgrade that agent to 0.11 first, and then to this release")
+            }
             LinkError::OtherProtocol { .. } => Some("upgrade the older of the two agents"),
             LinkError::NoAddress { .. } => {
                 Some("check the host name and this host's DNS configuration")

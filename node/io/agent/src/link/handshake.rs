@@ -19,6 +19,7 @@ use tokio::time::timeout;
 
 use super::budget::Budget;
 use super::lockouts::Lockouts;
+use super::too_old::TooOld;
 use super::{LinkError, reader};
 
 /// Performs this node's side of the handshake on every connection.
@@ -30,6 +31,7 @@ pub(super) struct Handshaker {
     pub(super) awaits_etcd: watch::Sender<bool>,
     pub(super) pin: Pin,
     pub(super) lockouts: Lockouts,
+    pub(super) too_old: TooOld,
     pub(super) budget: Budget,
     pub(super) identity: Identity,
     pub(super) credentials: Arc<Credentials>,
@@ -43,8 +45,6 @@ pub struct Authenticated {
     pub(super) peer: Peer,
     /// The peer's advertised address.
     pub(super) addr: Address,
-    /// The highest protocol version that both sides support.
-    pub(super) protocol: u16,
     pub(super) fleet: Option<FleetId>,
     /// The fleet that this node named in its hello.
     pub(super) own_fleet: Option<FleetId>,
@@ -103,7 +103,8 @@ impl Handshaker {
                 }
                 _ => return Err(LinkError::NoHello),
             };
-            let protocol = check(&hello, self.hello.cluster, side.other(), &binding)?;
+            check(&hello, self.hello.cluster, side.other(), &binding)
+                .inspect_err(|error| self.too_old.record(&hello, error))?;
             if hello.fleet.is_some() && self.waits_for_etcd() {
                 let _ = timeout(ETCD_WAIT, self.awaits_etcd.subscribe().wait_for(|awaits| !awaits))
                     .await
@@ -117,7 +118,6 @@ impl Handshaker {
             Ok(Authenticated {
                 peer: hello.peer(),
                 addr: hello.addr,
-                protocol,
                 fleet: hello.fleet,
                 own_fleet,
                 stream,
@@ -129,24 +129,27 @@ impl Handshaker {
     }
 }
 
-/// Verifies the peer's hello, and returns the negotiated protocol version.
+/// Verifies the peer's hello.
 pub(super) fn check(
     hello: &Hello,
     cluster: Digest,
     side: LinkSide,
     binding: &[u8; 32],
-) -> Result<u16, LinkError> {
+) -> Result<(), LinkError> {
     if hello.cluster != cluster {
         let (actual, expected) = (hello.cluster, cluster);
         return Err(LinkError::OtherCluster { actual, expected });
     }
-    let Some(protocol) = hello.protocol() else {
+    if hello.protocol_max < PROTOCOL_MIN {
+        return Err(LinkError::TooOld { name: hello.name.chars().take(64).collect() });
+    }
+    if !hello.has_common_protocol() {
         let (min, max) = (hello.protocol_min, hello.protocol_max);
         let (own_min, own_max) = (PROTOCOL_MIN, PROTOCOL_MAX);
         return Err(LinkError::OtherProtocol { min, max, own_min, own_max });
-    };
+    }
     if !proves_link(&hello.key, side, binding, &hello.proof) {
         return Err(LinkError::Forged { node: hello.peer().node });
     }
-    Ok(protocol)
+    Ok(())
 }

@@ -6,7 +6,7 @@ use cairn_gossip::frame::{KEEPALIVE, KEEPALIVE_ACK};
 
 /// Number of ticks without a received frame at which the peer counts as dead.
 pub(super) const TIMEOUT_TICKS: u32 = 5;
-/// Maximum silence of the side that needs the link. Release 0.5 may close it after 30 s.
+/// Maximum silence of the side that needs the link.
 const KEEPALIVE_TICKS: u32 = 2;
 /// Maximum silence of the other side.
 const ACK_TICKS: u32 = 3;

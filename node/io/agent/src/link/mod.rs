@@ -9,6 +9,7 @@
 //! | `fleet` | rejection of nodes from other fleets |
 //! | `queue`, `inbox` | the send queue of one peer, and the receive queue of all |
 //! | `refusals` | counting and rate-limited logging of refused connections |
+//! | `too_old` | the findings about agents whose protocol is too old |
 //!
 //! Two nodes may dial each other simultaneously, or one may redial a silent peer. Both connections are then read.
 //! The node with the smaller id writes on the newer connection, and the other node writes on the connection where it last received a
@@ -37,6 +38,7 @@ mod reader;
 mod refusals;
 #[cfg(test)]
 mod tests;
+mod too_old;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -45,10 +47,10 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use cairn_control::archive::identity::Pin;
-use cairn_gossip::frame::PROTOCOL_MIN;
 use cairn_gossip::{Address, Body, Class, Frame, Hello, Input, NodeId, Peer};
 use cairn_trust::identity::Identity;
 use cairn_trust::tls::{Credentials, Proof};
+use cairn_types::health::Finding;
 use handshake::Handshaker;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
@@ -145,8 +147,6 @@ pub struct Links {
 struct Link {
     queue: Arc<Queue>,
     keep_alive: Arc<AtomicBool>,
-    /// The negotiated protocol version, or the oldest supported version before the handshake.
-    protocol: u16,
     /// Ordered oldest first.
     connections: Vec<ConnectionHandle>,
 }
@@ -181,6 +181,7 @@ impl Links {
             fleet,
             pin: limits.fleet_pin.clone(),
             lockouts: lockouts::Lockouts::default(),
+            too_old: too_old::TooOld::default(),
             budget: budget::Budget::default(),
             awaits_etcd: watch::Sender::new(limits.awaits_etcd),
             identity,
@@ -265,6 +266,11 @@ impl Links {
         self.seed_errors.get(seed).map(String::as_str)
     }
 
+    /// Returns a finding for each agent that was refused in the last few seconds because of its release.
+    pub fn findings(&self) -> Vec<Finding> {
+        self.handshaker.too_old.findings()
+    }
+
     /// Queues a frame. A peer without a link is dialed at `at`; if that is `None`, the frame is dropped.
     ///
     /// # Errors
@@ -282,7 +288,7 @@ impl Links {
             (None, Some(addr)) => self.link_or_dial(peer, addr),
             (None, None) => return Ok(()),
         };
-        let bytes = match frame.downgraded(link.protocol).as_ref().unwrap_or(frame).encode() {
+        let bytes = match frame.encode() {
             Ok(bytes) => bytes,
             Err(error) => {
                 tracing::error!(%peer, %error, "cannot encode an outgoing frame; dropped");
@@ -306,7 +312,7 @@ impl Links {
     /// Returns a handle for sending to a linked peer from outside the event loop.
     pub fn queue(&self, peer: &Peer) -> Option<LinkQueue> {
         let link = self.links.get(peer)?;
-        Some(LinkQueue { queue: link.queue.clone(), protocol: link.protocol })
+        Some(LinkQueue { queue: link.queue.clone() })
     }
 
     pub fn queued_bytes(&self) -> usize {
@@ -430,7 +436,7 @@ impl Links {
 
     /// Registers an authenticated connection and spawns its task.
     fn on_established(&mut self, conn: Authenticated, inputs: &mut Vec<Input>) {
-        let Authenticated { peer, addr, protocol, fleet, own_fleet, stream } = conn;
+        let Authenticated { peer, addr, fleet, own_fleet, stream } = conn;
         if peer == self.own || !self.check_fleet(peer, fleet, inputs) {
             return;
         }
@@ -445,7 +451,6 @@ impl Links {
         self.last_id += 1;
         let id = self.last_id;
         let link = self.link(peer);
-        link.protocol = protocol;
         let (stop, proof) = (Arc::new(Notify::new()), stream.proof().clone());
         let (queue, keep_alive) = (link.queue.clone(), link.keep_alive.clone());
         let first = link.connections.is_empty();
@@ -491,7 +496,6 @@ impl Links {
             Link {
                 queue: Arc::new(Queue::new(peer_max, total.clone(), total_max, metrics.clone())),
                 keep_alive: Arc::default(),
-                protocol: PROTOCOL_MIN,
                 connections: Vec::new(),
             }
         })
@@ -548,15 +552,14 @@ impl Link {
 /// The writing end of one link, for tasks that read the disk on behalf of a peer.
 pub struct LinkQueue {
     queue: Arc<Queue>,
-    protocol: u16,
 }
 
 impl LinkQueue {
     /// Queues frames in order until the queue is full; the peer requests the rest again. Content is
-    /// compressed if the peer supports it, so call this on a thread that may block.
+    /// compressed, so call this on a thread that may block.
     pub fn offer(&self, class: Class, frames: &[Frame]) {
         for frame in frames {
-            let compresses = self.protocol >= 4 && matches!(frame.body, Body::BlobChunk { .. });
+            let compresses = matches!(frame.body, Body::BlobChunk { .. });
             let pushed = frame.encode().map(|bytes| {
                 self.queue
                     .push(class, if compresses { compression::compress(bytes) } else { bytes })

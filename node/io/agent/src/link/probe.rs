@@ -16,8 +16,6 @@ use super::dial::ADDRESSES_MAX;
 use super::{LinkError, handshake, reader};
 
 const PORT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The first protocol in which a node answers [`large_echo`] in place of a hello.
-const PATH_TEST_PROTOCOL: u16 = 5;
 /// More than a jumbo frame, so that some packet has the path's full size.
 const PADDING_BYTES: usize = 16 * 1024;
 
@@ -27,7 +25,7 @@ pub enum Path {
     Unreachable,
     /// The handshake passes and large frames do not, as when a tunnel drops the packets that exceed its MTU.
     SmallFramesOnly,
-    /// Large frames pass too, or the node is too old for that test.
+    /// Large frames pass too.
     Working,
 }
 
@@ -65,9 +63,6 @@ pub async fn test_path(
     // A private address of another site may belong to another host here.
     if cairn_gossip::NodeId::of_key(&hello.key).to_string() != node {
         return Path::Unreachable;
-    }
-    if hello.protocol_max < PATH_TEST_PROTOCOL {
-        return Path::Working;
     }
     let exchange = async {
         large_echo(&mut stream, false).await?;

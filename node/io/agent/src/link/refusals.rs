@@ -14,7 +14,7 @@ const TRACKED_MAX: usize = 1_024;
 /// Interval after which a repeated refusal is logged again, with its count.
 const LOG_INTERVAL: Duration = Duration::from_secs(3_600);
 
-/// Time for which a node of another fleet is reported after its last attempt. It retries every few seconds.
+/// Time for which a refused node is reported after its last attempt. It retries every few seconds.
 pub(super) const FOREIGN_TTL: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]

@@ -126,51 +126,38 @@ async fn write_and_await_close(
 }
 
 #[tokio::test]
-async fn frames_are_downgraded_to_peer_protocol() {
-    let mut one = endpoint(1, limits()).await;
-    let (sender, number, updates) = (one.own, 1, cairn_gossip::changes::StatusUpdates::default());
-    let packed = Frame::new(Body::PackedStatusBatch {
-        aggregator: sender,
-        number,
-        packed: (&updates).into(),
-    });
-    let plain = Frame::new(Body::StatusBatch { aggregator: sender, number, updates });
-    let mut streams = [connect_tls(&one).await, connect_tls(&one).await];
-    for (stream, (protocol, expected)) in streams.iter_mut().zip([(2, &plain), (3, &packed)]) {
-        let identity = Identity::from_seed([protocol; 32]);
-        let hello = Hello { protocol_max: protocol.into(), ..hello(&identity, 1, &one.addr) };
-        let hello = signed_hello(stream, &identity, hello);
-        stream.write_all(&hello).await.unwrap();
-        stream.flush().await.unwrap();
-        let Input::Connected { peer, .. } = one.next().await else { panic!("no link") };
-        one.links.send(peer, None, Class::Bulk, &packed).unwrap();
-        let mut next = async || super::reader::next(stream, &mut Vec::new(), TIMEOUT).await;
-        assert!(matches!(next().await, Ok(Some(Frame { body: Body::Hello(_), .. }))));
-        assert_eq!(next().await.unwrap().as_ref(), Some(expected));
-    }
+async fn an_agent_of_release_0_7_is_refused_and_told_to_upgrade_through_0_11() {
+    let (one, old) = (endpoint(1, limits()).await, Identity::from_seed([2; 32]));
+    let hello = Hello { protocol_min: 2, protocol_max: 4, ..hello(&old, 1, &one.addr) };
+    let mut stream = connect_tls(&one).await;
+    let bytes = signed_hello(&stream, &old, hello);
+    write_and_await_close(&mut stream, &bytes).await;
+    one.await_refusals(1).await;
+    let [finding] = &one.links.findings()[..] else { panic!("{:?}", one.links.findings()) };
+    assert_eq!(finding.code, "member_too_old");
+    assert_eq!(finding.node.as_deref(), Some("test"));
+    assert!(finding.message.contains("upgrade that agent to 0.11 first"), "{finding:?}");
 }
 
 #[tokio::test]
-async fn content_is_compressed_only_for_protocol_4() {
-    let mut one = endpoint(1, limits()).await;
+async fn an_agent_of_release_0_11_links_and_receives_compressed_content() {
+    let (mut one, identity) = (endpoint(1, limits()).await, Identity::from_seed([2; 32]));
     let bytes = b"level: 1\n".repeat(1_000).into();
     let body = Body::BlobChunk { digest: Digest([3; 32]), total: 9_000, offset: 0, bytes };
     let content = Frame { trace: Some("trace".to_owned()), body };
-    let mut streams = [connect_tls(&one).await, connect_tls(&one).await, connect_tls(&one).await];
-    for (stream, protocol) in streams.iter_mut().zip([2, 3, 4]) {
-        let identity = Identity::from_seed([protocol; 32]);
-        let hello = Hello { protocol_max: protocol.into(), ..hello(&identity, 1, &one.addr) };
-        let hello = signed_hello(stream, &identity, hello);
-        stream.write_all(&hello).await.unwrap();
-        stream.flush().await.unwrap();
-        let Input::Connected { peer, .. } = one.next().await else { panic!("no link") };
-        one.links.queue(&peer).unwrap().offer(Class::Bulk, std::slice::from_ref(&content));
-        let mut wire = Vec::new();
-        super::reader::next(stream, &mut wire, TIMEOUT).await.unwrap();
-        let read = super::reader::next(stream, &mut wire, TIMEOUT).await.unwrap();
-        assert_eq!(read.as_ref(), Some(&content));
-        assert_eq!(wire.len() < 1_000, protocol == 4, "{protocol}: {} bytes", wire.len());
-    }
+    let mut stream = connect_tls(&one).await;
+    let hello = Hello { protocol_min: 2, protocol_max: 5, ..hello(&identity, 1, &one.addr) };
+    let hello = signed_hello(&stream, &identity, hello);
+    stream.write_all(&hello).await.unwrap();
+    stream.flush().await.unwrap();
+    let Input::Connected { peer, .. } = one.next().await else { panic!("no link") };
+    one.links.queue(&peer).unwrap().offer(Class::Bulk, std::slice::from_ref(&content));
+    let mut wire = Vec::new();
+    super::reader::next(&mut stream, &mut wire, TIMEOUT).await.unwrap();
+    let read = super::reader::next(&mut stream, &mut wire, TIMEOUT).await.unwrap();
+    assert_eq!(read, Some(content));
+    assert!(wire.len() < 1_000, "{} bytes", wire.len());
+    assert!(one.links.findings().is_empty());
 }
 
 #[tokio::test]
@@ -292,6 +279,7 @@ async fn remote_host_is_not_dialed_without_cluster_key() {
         pin: Default::default(),
         budget: Default::default(),
         lockouts: Default::default(),
+        too_old: Default::default(),
         fleet: tokio::sync::watch::Sender::new(None),
         awaits_etcd: tokio::sync::watch::Sender::new(false),
         hello: hello(&Identity::from_seed([1; 32]), 1, &"127.0.0.1:1".parse().unwrap()),

@@ -1,4 +1,4 @@
-//! Summaries of evicted events, and deduplication keys fetched from peers. Releases before 0.6 ignore both.
+//! Summaries of evicted events, and deduplication keys fetched from peers.
 
 use std::collections::BTreeMap;
 

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_gossip::{NodeId, VersionVector};
-use redb::{ReadableTable, Table, TableDefinition, TableHandle as _, WriteTransaction};
+use redb::{ReadableTable, Table, TableDefinition, WriteTransaction};
 use serde::de::DeserializeOwned;
 
 use crate::error::StoreError;
 use crate::journal::wal::Salt;
-use crate::journal::{damaged, decode_row, encode_row};
+use crate::journal::{damaged, decode_row, earlier_formats, encode_row};
 
 /// Format version of the directory and its tables.
 ///
@@ -20,15 +20,14 @@ use crate::journal::{damaged, decode_row, encode_row};
 /// | 3 | unexpired events were evicted from the log; tables record each stream's position |
 /// | 4 | the write-ahead log is active; the row `wal` holds its salt, and the format to restore afterwards |
 ///
-/// Format 1 is migrated at startup. Format 2 becomes 3 at the first eviction; until then, releases that
-/// support only format 2 can read the directory. Newer formats are rejected.
+/// Format 1 is migrated at startup. Format 2 becomes 3 at the first eviction. Newer formats are rejected.
 pub(crate) const FORMAT: u16 = 2;
 const FORMAT_EVICTED: u16 = 3;
 const FORMAT_WAL: u16 = 4;
 
 pub(crate) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
-type Rows<'tx> = Table<'tx, &'static str, &'static [u8]>;
+pub(super) type Rows<'tx> = Table<'tx, &'static str, &'static [u8]>;
 
 pub(crate) struct Meta {
     pub(crate) starts: u32,
@@ -54,7 +53,7 @@ pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Me
     let format = row(&rows, "format")?;
     match format {
         None | Some(FORMAT | FORMAT_EVICTED) => {}
-        Some(1) => migrate(tx, &mut rows)?,
+        Some(1) => earlier_formats::migrate(tx, &mut rows)?,
         Some(actual) => {
             let (dir, expected) = (dir.to_owned(), FORMAT_WAL);
             return Err(StoreError::Format { dir, actual, expected });
@@ -89,27 +88,6 @@ pub(crate) fn init(tx: &WriteTransaction, dir: &Path, node: NodeId) -> Result<Me
         replicated_before: row(&rows, "held")?,
         forwarded: row(&rows, "forwarded")?.unwrap_or_default(),
     })
-}
-
-/// Migrates from format 1, atomically with the start count. Batches and cursors are not rewritten, because
-/// each record carries its own format.
-fn migrate(tx: &WriteTransaction, rows: &mut Rows<'_>) -> Result<(), StoreError> {
-    // Format 1 had two ids. Keep the key-derived origin, by which peers identify this node's events.
-    let origin: Option<NodeId> = row(rows, "origin")?;
-    let starts: u32 = row(rows, "incarnation")?.unwrap_or(0);
-    for key in ["node", "origin", "incarnation"] {
-        rows.remove(key).map_err(StoreError::database("write meta"))?;
-    }
-    if let Some(origin) = origin {
-        put(rows, "node", &origin)?;
-    }
-    put(rows, "starts", &starts)?;
-    let tables = tx.list_tables().map_err(StoreError::database("list tables"))?;
-    for table in tables.filter(|table| table.name() == "streams") {
-        tx.delete_table(table).map_err(StoreError::database("drop streams"))?;
-    }
-    tracing::info!("state directory migrated to format {FORMAT}");
-    Ok(())
 }
 
 /// Retires the node's key, so that later starts reject it. `fallback` is used if no node id is stored.
@@ -185,13 +163,20 @@ fn set<T: serde::Serialize>(tx: &WriteTransaction, key: &str, value: &T) -> Resu
     put(&mut rows, key, value)
 }
 
-fn put<T: serde::Serialize>(rows: &mut Rows<'_>, key: &str, value: &T) -> Result<(), StoreError> {
+pub(super) fn put<T: serde::Serialize>(
+    rows: &mut Rows<'_>,
+    key: &str,
+    value: &T,
+) -> Result<(), StoreError> {
     let value = encode_row("meta", key, value)?;
     rows.insert(key, value.as_slice()).map_err(StoreError::database("write meta"))?;
     Ok(())
 }
 
-fn row<T: DeserializeOwned>(rows: &Rows<'_>, key: &str) -> Result<Option<T>, StoreError> {
+pub(super) fn row<T: DeserializeOwned>(
+    rows: &Rows<'_>,
+    key: &str,
+) -> Result<Option<T>, StoreError> {
     let value = rows.get(key).map_err(StoreError::database("read meta"))?;
     value.map(|value| decode_row("meta", key, value.value())).transpose()
 }

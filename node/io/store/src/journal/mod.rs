@@ -1,5 +1,6 @@
 //! The redb database. Writes are batched into transactions, and readers never wait for the writer.
 
+mod earlier_formats;
 mod evicted;
 pub(crate) mod meta;
 mod overlay;
@@ -16,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use cairn_core::{ActivationRecord, Owner};
 use cairn_gossip::directive::HISTORY_MAX;
-use cairn_gossip::event::format1::{OldSignedBatch, OldVector};
+use cairn_gossip::earlier_formats::{CursorV1, SignedBatchV1};
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Directive, NodeId, Notice, Paged, Paging,
     Recovered, SignedBatch, SignedDirective, VersionVector,
@@ -44,9 +45,9 @@ const CHANNELS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("channel
 const NOTICES: TableDefinition<'_, (u8, &str), &[u8]> = TableDefinition::new("notices");
 pub(crate) const HEADS: TableDefinition<'_, &[u8; 32], &[u8]> = TableDefinition::new("heads");
 const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors");
-/// Idle time of each consumer, in seconds. [`cairn_core::RESET_IDLE`] marks a lost cursor. Releases before 0.5 ignore the table.
+/// Idle time of each consumer, in seconds. [`cairn_core::RESET_IDLE`] marks a lost cursor.
 const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
-/// Ownership of each consumer name. Releases before 0.6 ignore the table.
+/// Ownership of each consumer name.
 const OWNERS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_owners");
 const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("activations");
 
@@ -64,10 +65,6 @@ pub(crate) struct Snapshot {
     pub(crate) owners: BTreeMap<String, Owner>,
     pub(crate) activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
-
-/// A consumer's cursor in the format of the initial 0.1.0 build.
-#[derive(serde::Deserialize)]
-struct OldCursor(OldVector);
 
 pub(crate) struct Journal {
     pub(crate) db: Database,
@@ -194,7 +191,7 @@ impl Journal {
         let table = open_table("open cursors", CURSORS)?;
         for row in table.iter().map_err(StoreError::database("read cursors"))? {
             let (key, value) = row.map_err(StoreError::database("read cursors"))?;
-            let cursor = record::decode_versioned::<OldCursor, Cursor>(value.value());
+            let cursor = record::decode_versioned::<CursorV1, Cursor>(value.value());
             let cursor =
                 skip_corrupt(cursor.map_err(|fault| decode_error("cursors", key.value(), fault)))?;
             cursors.extend(cursor.map(|cursor| (key.value().to_owned(), cursor)));
@@ -499,12 +496,6 @@ impl WriteTx<'_> {
     }
 }
 
-impl From<OldCursor> for Cursor {
-    fn from(old: OldCursor) -> Cursor {
-        Cursor::from(&VersionVector::from(old.0))
-    }
-}
-
 fn read_heads(
     table: &impl ReadableTable<&'static [u8; 32], &'static [u8]>,
 ) -> Result<Vec<BundleHead>, StoreError> {
@@ -520,7 +511,7 @@ fn read_heads(
 }
 
 pub(crate) fn decode_batch(position: u64, value: &[u8]) -> Result<SignedBatch, StoreError> {
-    let batch = record::decode_versioned::<OldSignedBatch, SignedBatch>(value);
+    let batch = record::decode_versioned::<SignedBatchV1, SignedBatch>(value);
     batch.map_err(|fault| decode_error("log", position, fault))
 }
 

@@ -7,8 +7,7 @@
 //! | that many | the [`Offer`], in postcard |
 //! | the rest | for each included fragment, a length as above and that many bytes |
 //!
-//! A fragment is raw DEFLATE if it is shorter than its length in the manifest. Controllers before 0.5 read
-//! only a [`super::Package`].
+//! A fragment is raw DEFLATE if it is shorter than its length in the manifest.
 
 use bytes::Bytes;
 use cairn_bundle::envelope::ENVELOPE_BYTES_MAX;

@@ -42,7 +42,7 @@ impl KeyAuthError {
                  loopback address"
             }
             KeyAuthError::Unsupported => {
-                "it needs Cairn 0.6 or later, and no proxy that terminates TLS; otherwise remove \
+                "use no proxy that terminates TLS, and upgrade an agent older than 0.11; otherwise remove \
                  #FINGERPRINT from the address, and pass --token with --trust or --ca"
             }
             KeyAuthError::OtherCluster { .. } => {

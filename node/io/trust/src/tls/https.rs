@@ -171,7 +171,7 @@ impl HttpsClient {
             .dangerous()
             .with_custom_certificate_verifier(verifier)
             .with_no_client_auth();
-        // An agent before 0.6 selects plain HTTP, which tells it apart from a gossip port.
+        // A proxy that terminates TLS selects plain HTTP, which tells it apart from a gossip port.
         config.alpn_protocols = vec![KEY_ALPN.to_vec(), ALPN.to_vec()];
         Ok(HttpsClient(TlsConnector::from(Arc::new(config))))
     }

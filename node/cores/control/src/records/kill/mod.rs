@@ -8,6 +8,7 @@
 //! them.
 
 mod barrier;
+mod earlier_formats;
 pub mod history;
 mod record;
 mod register;

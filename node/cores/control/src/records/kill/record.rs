@@ -10,6 +10,8 @@ use cairn_merkle::{Digest, decode};
 use cairn_types::kills::Seen;
 use serde::{Deserialize, Serialize};
 
+use super::earlier_formats;
+
 pub(super) const DOCUMENT: &str = "kill";
 /// The format that this release writes, and the only one it reads.
 const FORMAT: u8 = 1;
@@ -37,8 +39,8 @@ pub struct Kill {
     pub duration_ms: Option<u64>,
     /// For an expiry, the operator's signed kill that has expired.
     pub ends: Option<Bytes>,
-    /// The kills that this record supersedes. Records of releases before 0.2 have none, and supersede all
-    /// kills with a lower counter. Appended to the encoding, where those releases skip it.
+    /// The kills that this record supersedes, appended to the encoding. `None` in an expiry, and in records of
+    /// release 0.1.
     #[serde(skip)]
     pub seen: Option<Seen>,
     /// The rules that a killed fragment had. Encoded after `seen`, and only with it.
@@ -177,7 +179,7 @@ impl Record {
     /// so the leader's key cannot end any other kill.
     pub(super) fn seen(&self) -> Seen {
         let own = |kill: &Kill| {
-            kill.seen.clone().unwrap_or(Seen { below: kill.counter, kills: Vec::new() })
+            kill.seen.clone().unwrap_or_else(|| earlier_formats::implied_seen(kill.counter))
         };
         let Ok(Some(expired)) = self.expired_kill() else { return own(&self.kill) };
         let mut seen = own(&expired.kill);

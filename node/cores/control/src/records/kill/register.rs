@@ -15,7 +15,7 @@ const CONCURRENT_MAX: usize = 4;
 /// Maximum number of kills that a record lists one by one. Older ones count as seen.
 const SEEN_MAX: usize = 32;
 
-/// One kill switch. Without concurrent kills its notice is a plain [`Record`], which every release reads.
+/// One kill switch. Without concurrent kills its notice is a plain [`Record`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Register {
     latest: Record,
@@ -107,7 +107,7 @@ impl Register {
     }
 
     /// Returns an order that is equal on nodes with the same counter and the same effect. Without concurrent
-    /// kills it is [`Kill::order`], which agents before 0.2 compare.
+    /// kills it is [`Kill::order`].
     pub fn order(&self) -> u64 {
         self.latest.kill.order() | u64::from(self.effective().off)
     }
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unkill_of_an_older_release_supersedes_all_lower_counters() {
+    fn a_stored_unkill_of_release_0_1_supersedes_all_lower_counters() {
         let kill = successor(None, true, "first");
         let unkill =
             signed(&Kill { seen: None, ..successor(Some(&kill), false, "old").latest.kill });

@@ -31,7 +31,11 @@ impl EventLoop {
         let events = crate::agent::events::retention::findings(&self.core, &log, now).into_iter();
         let webhooks = self.io.webhooks.findings(replica, self.io.keys.controller().is_some());
         let base = Status {
-            findings: events.map(|one| one.on_node(&self.shared.name)).chain(webhooks).chain(self.io.peers.links().findings()).collect(),
+            findings: events
+                .map(|one| one.on_node(&self.shared.name))
+                .chain(webhooks)
+                .chain(self.io.peers.links().findings())
+                .collect(),
             gossip: self.shared.gossip.to_string(),
             origin: self.shared.node.to_string(),
             incarnation: cairn_gossip::id::starts(replica.own().boot),
