@@ -12,6 +12,7 @@ use cairn_agent::controller::{self, ControllerHandle};
 use cairn_agent::telemetry::{self, TelemetryError};
 use cairn_api::server::Listeners;
 use cairn_api::{ApiConfig, ApiError, ApiServer};
+use cairn_platform::{Readers, Replacement};
 use serde::Serialize;
 
 use super::agent_page;
@@ -178,11 +179,7 @@ pub(super) async fn await_release(state: &Path) {
 pub fn write_ready<T: Serialize>(path: &Path, ready: &T) -> std::io::Result<()> {
     let mut text = serde_json::to_vec(ready)?;
     text.push(b'\n');
-    let mut temp = path.as_os_str().to_owned();
-    temp.push(".draft");
-    let temp = Path::new(&temp);
-    std::fs::write(temp, text)?;
-    std::fs::rename(temp, path)
+    Replacement::new(path, &text, Readers::Usual)?.commit()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `cairn build`: compiles rules to a bundle file.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
@@ -9,6 +9,7 @@ use cairn_cli::flags::KeyArgs;
 use cairn_cli::output::{self, Format};
 use cairn_client::keys;
 use cairn_merkle::Digest;
+use cairn_platform::{Readers, Replacement};
 use cairn_ruleset::content::chunk;
 use cairn_ruleset::emit::Built;
 use cairn_ruleset::envelope::Envelope;
@@ -134,11 +135,8 @@ fn check_output_path(args: &Args, compiled: &Compilation) -> Result<(), Failure>
 /// Atomically replaces a file, or the target of a symlink.
 fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
-    let folder = path.parent().unwrap_or(&path);
-    // Use default permissions, because the game may run as another user.
-    let mut temp = tempfile::Builder::new().make_in(folder, |path| File::create_new(path))?;
-    temp.write_all(bytes)?;
-    cairn_platform::rename_over(&temp.into_temp_path(), &path)
+    // The game may run as another user.
+    Replacement::new(&path, bytes, Readers::Usual)?.commit()
 }
 
 fn publisher_key(args: &Args) -> Result<Option<SecretKey>, Failure> {

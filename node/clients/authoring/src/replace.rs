@@ -4,9 +4,10 @@
 //! are files with several hard links, whose other names would keep the old text.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::Path;
 
+use cairn_platform::{Readers, Replacement};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
@@ -35,19 +36,18 @@ pub fn replace(path: &Path, name: &str, old: &str, new: &str) -> Result<(), Fail
         let reason = format!("has {link_count} names (hard links), limit 1");
         return Err(refused(reason, "replace it with a copy, which has a single link"));
     }
-    let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
-    file.write_all(new.as_bytes()).map_err(failed)?;
-    cairn_platform::copy_owner(&meta, file.as_file())
+    let next = Replacement::new(path, new.as_bytes(), Readers::ByMode).map_err(failed)?;
+    cairn_platform::copy_owner(&meta, next.file())
         .map_err(|error| refused(error.to_string(), "ask its owner"))?;
     // Must follow the owner change, which clears the setuid and setgid bits.
-    file.as_file().set_permissions(meta.permissions()).map_err(failed)?;
-    file.as_file().sync_all().map_err(failed)?;
+    next.file().set_permissions(meta.permissions()).map_err(failed)?;
+    next.file().sync_all().map_err(failed)?;
     // An editor may have saved the file since it was read: its text must not be lost.
     if fs::read(path).map_err(failed)? != old.as_bytes() {
         let message = format!("{name} was changed by another program meanwhile");
         return Err(Failure::new(Exit::Conflict, message).hint("try again"));
     }
-    file.persist(path).map_err(|error| failed(error.error))?;
+    next.commit().map_err(failed)?;
     cairn_platform::sync_dir(folder).map_err(|error| {
         Failure::internal(format!("cannot sync the folder of {name}: {error}"))
             .hint("the file is written; after a power cut it may have its old text")

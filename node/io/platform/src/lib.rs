@@ -1,11 +1,12 @@
 //! The operating system services of the command line that `std` has no portable form for: private files,
-//! file identity and ownership, directory locks, and terminals.
+//! atomic writes, file identity and ownership, directory locks, and terminals.
 //!
 //! `unix.rs` and `windows/` export the same functions, so callers need no `cfg`. The agent's crates are not
 //! built for Windows, and call Unix directly.
 //!
 //! This crate is internal to Cairn: its API can change in any release.
 
+mod replacement;
 #[cfg(unix)]
 mod unix;
 #[cfg(windows)]
@@ -14,6 +15,7 @@ mod windows;
 use std::io::{self, Write as _};
 use std::path::{MAIN_SEPARATOR, Path};
 
+pub use replacement::{Readers, Replacement};
 #[cfg(unix)]
 pub use unix::*;
 #[cfg(windows)]

@@ -85,7 +85,7 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
 }
 
 /// Atomically renames a file over another, which other processes may be reading.
-pub fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)
 }
 

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use cairn_client::keys;
 use cairn_coordinator::embedded::Embedded;
+use cairn_platform::{Readers, Replacement};
 use cairn_trust::directory;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -126,9 +127,9 @@ impl Home {
     }
 
     pub(super) fn save_api(&self, url: &str) -> Result<(), Failure> {
-        let (path, temp) = (self.path().join(API), self.path().join("api.draft"));
-        fs::write(&temp, format!("{url}\n"))
-            .and_then(|()| fs::rename(&temp, &path))
+        let path = self.path().join(API);
+        Replacement::new(&path, format!("{url}\n").as_bytes(), Readers::Usual)
+            .and_then(Replacement::commit)
             .map_err(|error| unusable(&path, &error))
     }
 

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Read, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Component, Path, PathBuf};
 
+use cairn_platform::{Readers, Replacement};
 use cairn_types::failure::Failure;
 use tempfile::NamedTempFile;
 
@@ -125,28 +126,27 @@ pub(super) fn create(path: &Path, bytes: &[u8], access: Access) -> Result<bool, 
     match fs::read(path) {
         Ok(existing) => Ok(existing == bytes),
         Err(error) if error.kind() != ErrorKind::NotFound => Err(failure("read", path, &error)),
-        Err(_) => write(path, bytes, access, |file| file.persist_noclobber(path)).map(|()| true),
+        Err(_) => write(path, bytes, access, Replacement::commit_new).map(|()| true),
     }
 }
 
 pub(super) fn replace(path: &Path, bytes: &[u8], access: Access) -> Result<(), Failure> {
     // Replace the target of a link, not the link.
     let path = resolve(path)?;
-    write(&path, bytes, access, |file| file.persist(&path))
+    write(&path, bytes, access, Replacement::commit)
 }
 
 fn write(
     path: &Path,
     bytes: &[u8],
     access: Access,
-    rename: impl FnOnce(NamedTempFile) -> Result<File, tempfile::PersistError>,
+    commit: fn(Replacement) -> io::Result<()>,
 ) -> Result<(), Failure> {
     let parent = create_parent(path)?;
-    let written = NamedTempFile::new_in(parent).and_then(|mut file| {
-        file.write_all(bytes)?;
-        access.apply(file.as_file())?;
-        file.as_file().sync_all()?;
-        rename(file)?;
+    let written = Replacement::new(path, bytes, Readers::ByMode).and_then(|next| {
+        access.apply(next.file())?;
+        next.file().sync_all()?;
+        commit(next)?;
         cairn_platform::sync_dir(parent)
     });
     written.map_err(|error| failure("write", path, &error))

@@ -1,13 +1,13 @@
 //! Writes a set of files atomically: all of them or none.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
+use cairn_platform::{Readers, Replacement};
 use cairn_ruleset::lang::Source;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use tempfile::NamedTempFile;
 
 /// Writes all files to a folder, creating it if necessary.
 ///
@@ -65,10 +65,9 @@ fn move_all(
     let mut ready = Vec::new();
     for (file, path) in files.iter().zip(paths) {
         let written =
-            NamedTempFile::with_prefix_in(".import-", folder).and_then(|mut temporary| {
-                temporary.write_all(file.text.as_bytes())?;
-                temporary.as_file().sync_all()?;
-                make_readable(temporary.as_file())?;
+            Replacement::new(path, file.text.as_bytes(), Readers::ByMode).and_then(|temporary| {
+                temporary.file().sync_all()?;
+                make_readable(temporary.file())?;
                 Ok(temporary)
             });
         ready.push(written.map_err(|error| write_error(path, &error))?);
@@ -76,8 +75,8 @@ fn move_all(
     let mut moved: Vec<&PathBuf> = Vec::new();
     for (temporary, path) in ready.into_iter().zip(paths) {
         let result = match force {
-            true => temporary.persist(path),
-            false => temporary.persist_noclobber(path),
+            true => temporary.commit(),
+            false => temporary.commit_new(),
         };
         if let Err(error) = result {
             if !force {
@@ -85,9 +84,9 @@ fn move_all(
                     let _ = fs::remove_file(path);
                 }
             }
-            return Err(match error.error.kind() {
+            return Err(match error.kind() {
                 io::ErrorKind::AlreadyExists => already_exists_error(path),
-                _ => write_error(path, &error.error),
+                _ => write_error(path, &error),
             });
         }
         moved.push(path);

@@ -5,10 +5,11 @@ pub mod selection;
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use cairn_client::addresses::Addresses;
+use cairn_platform::{Readers, Replacement};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::suggest;
@@ -72,10 +73,9 @@ impl Contexts {
         })?;
         let mut contexts = Contexts::read()?;
         change(&mut contexts)?;
-        let mut file = tempfile::NamedTempFile::new_in(dir).map_err(failed)?;
-        file.write_all(format::render(&contexts).as_bytes()).map_err(failed)?;
-        file.as_file().sync_all().map_err(failed)?;
-        file.persist(&path).map_err(|error| failed(error.error))?;
+        let text = format::render(&contexts);
+        let next = Replacement::new(&path, text.as_bytes(), Readers::Owner).map_err(failed)?;
+        next.file().sync_all().and_then(|()| next.commit()).map_err(failed)?;
         Ok(contexts)
     }
 

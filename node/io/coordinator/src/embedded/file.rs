@@ -6,11 +6,12 @@
 //! may have dropped the pages that it could not write and would report the second attempt as a success.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use cairn_merkle::{Digest, decode};
+use cairn_platform::Replacement;
 
 use super::state::Durable;
 use crate::CoordinatorError;
@@ -77,17 +78,9 @@ impl File {
     /// Replaces the file atomically. After an error, either the old or the new state may be on disk.
     pub(super) fn replace(&self, durable: &Durable) -> Result<(), CoordinatorError> {
         let bytes = encode(durable).map_err(|reason| storage(&self.path, &reason))?;
-        self.write(&bytes).map_err(|error| storage(&self.path, &error.to_string()))
-    }
-
-    fn write(&self, bytes: &[u8]) -> io::Result<()> {
-        let temporary = self.path.with_extension("state.new");
-        let mut file = create(&temporary)?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        drop(file);
-        fs::rename(&temporary, &self.path)?;
-        fs::File::open(&self.directory)?.sync_all()
+        Replacement::named("coordinator.state.new", &self.path, &bytes)
+            .and_then(Replacement::commit_durably)
+            .map_err(|error| storage(&self.path, &error.to_string()))
     }
 }
 

@@ -100,7 +100,7 @@ pub fn sync_dir(_path: &Path) -> io::Result<()> {
 /// Atomically renames a file over another, which other processes may be reading. A reader such as a virus
 /// scanner can block that for a moment.
 #[allow(clippy::disallowed_methods, reason = "Windows does not signal when a file is closed")]
-pub fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn rename_over(from: &Path, to: &Path) -> io::Result<()> {
     for _ in 0..RENAME_RETRIES_MAX {
         match fs::rename(from, to) {
             Err(error) if is_in_use(&error) || error.kind() == ErrorKind::PermissionDenied => {

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
 use std::path::Path;
 
+use cairn_platform::{Readers, Replacement};
 use zeroize::Zeroizing;
 
 use super::TrustDirError;
@@ -60,16 +61,14 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), TrustDirError> {
         real => real.map_err(failed)?,
     };
     let folder = real.parent().unwrap_or(Path::new("/"));
-    let target = tempfile::Builder::new().make_in(folder, cairn_platform::create_private_file);
-    let mut target = target.map_err(failed)?;
-    target.write_all(bytes).map_err(failed)?;
+    let next = Replacement::new(&real, bytes, Readers::Owner).map_err(failed)?;
     if let Ok(before) = fs::metadata(&real) {
-        cairn_platform::copy_owner(&before, target.as_file()).map_err(failed)?;
+        cairn_platform::copy_owner(&before, next.file()).map_err(failed)?;
         // Set the mode last, because changing the owner can clear permission bits.
-        target.as_file().set_permissions(before.permissions()).map_err(failed)?;
+        next.file().set_permissions(before.permissions()).map_err(failed)?;
     }
-    target.as_file().sync_all().map_err(failed)?;
-    cairn_platform::rename_over(&target.into_temp_path(), &real).map_err(failed)?;
+    next.file().sync_all().map_err(failed)?;
+    next.commit().map_err(failed)?;
     sync_dir(folder)
 }
 

@@ -1,13 +1,14 @@
 //! The client's side of key authentication.
 
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::trust::{Keyring, Refusal, Role, SignedKeyList, Succession, succession};
 use cairn_merkle::Digest;
+use cairn_platform::{Readers, Replacement};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
@@ -111,8 +112,5 @@ impl KeyClient {
 fn save(path: &Path, list: &SignedKeyList) -> io::Result<()> {
     let dir = path.parent().unwrap_or(path);
     fs::create_dir_all(dir)?;
-    let mut file = tempfile::NamedTempFile::new_in(dir)?;
-    file.write_all(&list.encode())?;
-    file.persist(path)?;
-    Ok(())
+    Replacement::new(path, &list.encode(), Readers::Owner)?.commit()
 }

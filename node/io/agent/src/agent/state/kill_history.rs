@@ -3,15 +3,16 @@
 //! A thread of its own writes it after a kill is in effect, so a slow or full disk delays and fails nothing.
 
 use std::collections::BTreeSet;
-use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, SyncSender};
 use std::time::Duration;
 
 use cairn_control::records::kill::Record;
 use cairn_control::records::kill::history::{self, KILLS_MAX};
+use cairn_platform::Replacement;
 use cairn_store::Store;
 use tokio::sync::oneshot;
 
@@ -90,17 +91,14 @@ fn names(directory: &Path) -> BTreeSet<String> {
 
 fn write(directory: &Path, record: &Record) -> io::Result<()> {
     let (name, value) = history::entry(record);
-    let (target, temporary) = (directory.join(name), directory.join(TEMPORARY));
+    let target = directory.join(name);
     if fs::read(&target).is_ok_and(|stored| stored == value) {
         return Ok(());
     }
     if !directory.is_dir() {
         DirBuilder::new().mode(0o700).create(directory)?;
     }
-    let _ = fs::remove_file(&temporary);
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    file.write_all(&value).and_then(|()| file.sync_all())?;
-    fs::rename(temporary, target).and_then(|()| File::open(directory)?.sync_all())?;
+    Replacement::named(TEMPORARY, &target, &value)?.commit_durably()?;
     let all = names(directory);
     history::expired(&all, &all)
         .into_iter()
