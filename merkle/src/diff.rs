@@ -156,12 +156,6 @@ impl Diff {
         (diff, requests)
     }
 
-    /// Returns the number of unanswered requests.
-    #[must_use]
-    pub fn outstanding_count(&self) -> usize {
-        self.outstanding.len()
-    }
-
     /// Processes any number of responses, in any order.
     ///
     /// Each response consumes one request, and requests only go deeper and are limited in number, so a

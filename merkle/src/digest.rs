@@ -3,6 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
+use base16ct::lower;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// Length of a digest in bytes.
@@ -43,7 +44,7 @@ impl Digest {
     /// Returns the first 12 hex digits, for display only. Never use them for comparison.
     #[must_use]
     pub fn short(&self) -> String {
-        hex_of(&self.0[..6])
+        lower::encode_string(&self.0[..6])
     }
 
     /// Returns the nibble (0..=15) at `depth` modulo 64, most significant first.
@@ -53,19 +54,9 @@ impl Digest {
     }
 }
 
-fn hex_of(bytes: &[u8]) -> String {
-    const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        text.push(char::from(DIGITS[usize::from(byte & 0x0f)]));
-    }
-    text
-}
-
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&hex_of(&self.0))
+        f.pad(&lower::encode_string(&self.0))
     }
 }
 
@@ -106,14 +97,10 @@ impl FromStr for Digest {
             return Err(ParseDigestError::Length(text.len()));
         }
         let mut bytes = [0; DIGEST_BYTES];
-        for (at, digit) in text.bytes().enumerate() {
-            let value = match digit {
-                b'0'..=b'9' => digit - b'0',
-                b'a'..=b'f' => digit - b'a' + 10,
-                _ => return Err(ParseDigestError::Digit(at)),
-            };
-            bytes[at / 2] = bytes[at / 2] << 4 | value;
-        }
+        lower::decode(text, &mut bytes).map_err(|_| {
+            let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+            ParseDigestError::Digit(text.bytes().take_while(is_digit).count())
+        })?;
         Ok(Digest(bytes))
     }
 }
@@ -155,6 +142,7 @@ mod tests {
         );
         assert_eq!("ab".parse::<Digest>(), Err(ParseDigestError::Length(2)));
         assert_eq!("é".repeat(32).parse::<Digest>(), Err(ParseDigestError::Digit(0)));
+        assert_eq!("09afA000".repeat(8).parse::<Digest>(), Err(ParseDigestError::Digit(4)));
     }
 
     #[test]

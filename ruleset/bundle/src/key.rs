@@ -27,7 +27,7 @@ pub struct KeyId(pub [u8; 16]);
 
 impl fmt::Display for KeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{:x}", base16ct::HexDisplay(&self.0))
     }
 }
 
@@ -205,11 +205,7 @@ impl SecretKey {
         let mut text = Zeroizing::new(String::with_capacity(SECRET_KEY_HEADER.len() + 66));
         text.push_str(SECRET_KEY_HEADER);
         text.push('\n');
-        for byte in self.0.as_bytes() {
-            for nibble in [byte >> 4, byte & 15] {
-                text.extend(char::from_digit(u32::from(nibble), 16));
-            }
-        }
+        text.push_str(&Zeroizing::new(base16ct::lower::encode_string(self.0.as_bytes())));
         text.push('\n');
         text
     }
@@ -235,18 +231,10 @@ fn read_file(header: &'static str, text: &str) -> Result<Zeroizing<[u8; 32]>, Ke
         .strip_prefix(header)
         .and_then(|rest| rest.strip_prefix('\n').or_else(|| rest.strip_prefix("\r\n")));
     let Some(rest) = rest else { return Err(KeyError::Header { expected: header }) };
-    let digits = rest.trim_ascii_end().as_bytes();
-    if digits.len() != 64 {
-        return Err(KeyError::Hex { header });
-    }
     let mut bytes = Zeroizing::new([0u8; 32]);
-    for (at, digit) in digits.iter().enumerate() {
-        let value = match digit {
-            b'0'..=b'9' => digit - b'0',
-            b'a'..=b'f' => digit - b'a' + 10,
-            _ => return Err(KeyError::Hex { header }),
-        };
-        bytes[at / 2] = bytes[at / 2] << 4 | value;
+    if !base16ct::lower::decode(rest.trim_ascii_end(), &mut *bytes).is_ok_and(|key| key.len() == 32)
+    {
+        return Err(KeyError::Hex { header });
     }
     Ok(bytes)
 }

@@ -50,7 +50,7 @@ pub fn timeout(strategy: Option<&RolloutStrategy>) -> Option<Duration> {
 
 /// Packages a version's chart as a reproducible `.tgz`.
 pub fn package(ruleset: &str, version: &Version, values: &Values<'_>) -> io::Result<Vec<u8>> {
-    archive::gzip(&archive::tar(&files(ruleset, version, values)))
+    archive::pack(&files(ruleset, version, values))
 }
 
 fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, String)> {

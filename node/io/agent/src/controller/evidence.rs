@@ -93,7 +93,7 @@ impl EvidenceStore {
 }
 
 fn path(agent: &AgentHandle, channel: &str) -> PathBuf {
-    let name = Digest::of(channel.as_bytes()).0.map(|byte| format!("{byte:02x}"))[..16].concat();
+    let name = base16ct::lower::encode_string(&Digest::of(channel.as_bytes()).0[..16]);
     agent.store().dir().path(&format!("rollout-{name}"))
 }
 

@@ -3,7 +3,6 @@
 //! Each line has the BLAKE3 hash of an encoded [`VersionRecord`], a space and the record, both in hexadecimal. A
 //! damaged line costs only its own version, which the agent registers again.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -50,17 +49,12 @@ pub(super) fn append(directory: &Path, value: &[u8]) -> Result<(), CoordinatorEr
 
 /// The line break comes first, so that it ends a line that a crash has torn.
 fn line(value: &[u8]) -> String {
-    value.iter().fold(format!("\n{} ", Digest::of(value)), |mut line, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(line, "{byte:02x}");
-        line
-    })
+    format!("\n{} {}", Digest::of(value), base16ct::lower::encode_string(value))
 }
 
 fn parse(line: &str) -> Option<Vec<u8>> {
     let (digest, hex) = line.split_once(' ')?;
-    let byte = |at: usize| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-    let value: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect::<Option<_>>()?;
+    let value = base16ct::mixed::decode_vec(hex).ok()?;
     (digest.parse().ok() == Some(Digest::of(&value))).then_some(value)
 }
 

@@ -1,12 +1,12 @@
 //! The time at which configured certificates stop working.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use cairn_control::Certificate;
+use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use webpki::{EndEntityCert, KeyUsage};
+use x509_parser::certificate::Validity;
+use x509_parser::parse_x509_certificate;
 
 use crate::directory;
 
@@ -67,29 +67,24 @@ fn parse(file: Option<&NamedFile>) -> Vec<Parsed<'_>> {
         return Vec::new();
     };
     let all = CertificateDer::pem_slice_iter(&pem).flatten().filter_map(|der| {
-        let parsed = EndEntityCert::try_from(&der).ok()?;
-        let (subject, issuer) = (parsed.subject().to_vec(), parsed.issuer().to_vec());
-        Some(Parsed { setting, subject, issuer, validity: validity(&der)? })
+        let (_, parsed) = parse_x509_certificate(&der).ok()?;
+        let [subject, issuer] =
+            [parsed.subject(), parsed.issuer()].map(|name| name.as_raw().to_vec());
+        Some(Parsed { setting, subject, issuer, validity: period(parsed.validity()) })
     });
     all.collect()
 }
 
-/// Returns the validity period of a certificate. webpki has no accessor for it, but reports the bound
-/// that a time violates, and checks the time before the issuer.
+/// Returns the validity period of a certificate.
 pub(super) fn validity(certificate: &CertificateDer<'_>) -> Option<Certificate> {
-    let certificate = EndEntityCert::try_from(certificate).ok()?;
-    let bound = |seconds| {
-        let time = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-        match certificate.verify_for_usage(&[], &[], &[], time, KeyUsage::server_auth(), None, None)
-        {
-            Err(
-                webpki::Error::CertNotValidYet { not_before: bound, .. }
-                | webpki::Error::CertExpired { not_after: bound, .. },
-            ) => Some(bound.as_secs()),
-            _ => None,
-        }
-    };
-    Some(Certificate { not_before: bound(0).unwrap_or(0), not_after: bound(u64::MAX)? })
+    parse_x509_certificate(certificate).ok().map(|(_, parsed)| period(parsed.validity()))
+}
+
+/// Times before 1970 become 0.
+fn period(validity: &Validity) -> Certificate {
+    let [not_before, not_after] = [validity.not_before, validity.not_after]
+        .map(|time| u64::try_from(time.timestamp()).unwrap_or(0));
+    Certificate { not_before, not_after }
 }
 
 #[cfg(test)]
