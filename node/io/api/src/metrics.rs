@@ -4,7 +4,6 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_TYPE, VARY};
 use axum::response::IntoResponse;
-use cairn_agent::telemetry::prometheus_text;
 
 use crate::Api;
 
@@ -15,10 +14,10 @@ const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// names it, because tools such as `promtool` read only the older format.
 pub async fn read(State(api): State<Api>, headers: HeaderMap) -> impl IntoResponse {
     let mut accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
-    let text = api.agent.scrape().await;
+    let metrics = api.agent.scrape().await;
     let (media, text) = match accepted.any(|value| value.contains("application/openmetrics-text")) {
-        true => (OPENMETRICS, text),
-        false => (PROMETHEUS, prometheus_text(&text)),
+        true => (OPENMETRICS, metrics.encode()),
+        false => (PROMETHEUS, metrics.encode_prometheus()),
     };
     ([(CONTENT_TYPE, media), (VARY, "accept")], text)
 }

@@ -287,7 +287,12 @@ fn cli_and_api_follow_their_contract() {
     Request::new(api, "GET /livez").returns(200);
     let body = request("GET /readyz?verbose").returns(200).text();
     assert!(body.contains("hunt/dev"), "{body}");
-    assert!(Request::new(api, "GET /metrics").call().text().contains("# EOF"));
+    assert!(
+        Request::new(api, "GET /metrics")
+            .call()
+            .text()
+            .contains("# TYPE cairn_alarms_total counter")
+    );
 
     // Events: one consumer on another node, a retry, an ack.
     let tail = ["events", "tail", "--consumer", "shop", "--count", "1", "--ack", "-o", "json"];

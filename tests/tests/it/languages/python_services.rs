@@ -1,5 +1,6 @@
 //! Python's middleware, with Flask and FastAPI.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
@@ -22,8 +23,13 @@ fn project() -> Result<Project> {
     Ok(project)
 }
 
+/// The interpreter for which the frameworks are installed.
+fn interpreter() -> PathBuf {
+    tools("cpython").join("bin/python3")
+}
+
 fn python(project: &Project, script: &str) -> Cli {
-    Cli::new("python3").env("PYTHONPATH", tools("python-web")).arg(project.path().join(script))
+    Cli::new(interpreter()).env("PYTHONPATH", tools("python-web")).arg(project.path().join(script))
 }
 
 /// Rolls out a healthy and a harmful version, and checks the reason for the rollback.
@@ -59,7 +65,7 @@ fn a_healthy_fastapi_service_passes_and_one_that_outlasts_its_clients_is_quarant
 #[ignore = "needs python3"]
 fn the_python_middleware_counts_each_kind_of_request() -> Result<()> {
     let project = project()?;
-    let mut test = project.command("python3")?;
+    let mut test = project.command(interpreter())?;
     run(test.env("PYTHONPATH", tools("python-web")).arg("middleware_test.py")).map(drop)
 }
 
@@ -87,5 +93,17 @@ fn a_service_whose_forked_workers_hang_in_every_request_is_quarantined() -> Resu
     events::block_on(async {
         let history = roll_out(&project, service, "--bake 8s", 4).await?;
         assert_contains(&history, &["node-1", "gate.requests"])
+    })
+}
+
+#[test]
+#[ignore = "needs python3"]
+fn a_scrape_of_a_busy_agent_parses_in_both_formats_and_has_a_plausible_median() -> Result<()> {
+    let (_slot, project) = (slot::take(), project()?);
+    events::block_on(async {
+        let cluster = fleet(&project, &[]).await?;
+        let service = python(&project, "scraped.py").env("CAIRN_PROGRAM", r#"EU\new "shop""#);
+        let mut service = service.arg(cluster.state(1)).spawn(&cluster.api(1)?.to_string())?;
+        service.line(|line| line.starts_with("checked")).await.map(drop)
     })
 }

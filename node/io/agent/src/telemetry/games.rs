@@ -12,7 +12,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 
-use super::state::{encode_gauges, escape};
+use super::state::encode_gauges;
 
 /// Reads the live table at each scrape.
 #[derive(Clone, Debug, Default)]
@@ -118,9 +118,8 @@ fn encode_durations(encoder: &mut DescriptorEncoder, channels: &[Channel]) -> fm
                     buckets.push((end(bucket), std::mem::take(&mut pending)));
                 }
             }
-            buckets.push((f64::MAX, pending));
-            let program = escape(program);
-            let labels = [("channel", &**name), ("program", &*program), ("version", &**version)];
+            buckets.push((f64::INFINITY, pending));
+            let labels = [("channel", &**name), ("program", &**program), ("version", &**version)];
             metric.encode_family(&labels)?.encode_histogram::<NoLabelSet>(
                 sum,
                 durations.count(),

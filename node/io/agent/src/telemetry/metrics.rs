@@ -1,5 +1,6 @@
-//! The metrics of one agent, in the OpenMetrics text format.
+//! The metrics of one agent.
 
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use cairn_merkle::Digest;
 use cairn_runtime::live::LiveTable;
 use cairn_types::blocker::{Blocker, BlockerKind};
 use cairn_types::durability::Durability;
-use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::encoding::{EncodeLabelSet, prometheus_text, text};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -306,9 +307,18 @@ impl Metrics {
 
     /// Encodes all metrics as OpenMetrics text (`application/openmetrics-text; version=1.0.0`).
     pub fn encode(&self) -> String {
+        self.encode_with(text::encode)
+    }
+
+    /// Encodes all metrics in the Prometheus text format (`text/plain; version=0.0.4`).
+    pub fn encode_prometheus(&self) -> String {
+        self.encode_with(prometheus_text::encode)
+    }
+
+    fn encode_with(&self, encode: fn(&mut String, &Registry) -> fmt::Result) -> String {
         let mut text = String::new();
         // Writing to a string fails only if a metric's encoder fails, and none of these does.
-        if prometheus_client::encoding::text::encode(&mut text, &self.registry).is_err() {
+        if encode(&mut text, &self.registry).is_err() {
             text.clear();
             text.push_str("# EOF\n");
         }

@@ -5,7 +5,6 @@
 //! OpenTelemetry's environment variables ask for it. Metrics are scraped from `/metrics`.
 
 mod export;
-mod exposition;
 mod games;
 mod http;
 mod metrics;
@@ -15,7 +14,6 @@ mod state;
 mod tls;
 mod trace;
 
-pub use exposition::prometheus_text;
 pub use metrics::Metrics;
 pub(crate) use state::NodeState;
 pub(crate) use trace::{ReleaseSpan, release_context, trace_refusal, trace_repair};

@@ -85,8 +85,9 @@ impl Collector for State {
                 .map(|(name, _, runs)| ([("channel", name.as_str())], u64::from(*runs))),
         )?;
         let changes = state.changes.iter().flat_map(|(channel, all)| {
-            all.iter()
-                .map(move |((kind, name), ms)| (channel, kind.name(), escape(name), ms / 1_000))
+            all.iter().map(move |((kind, name), ms)| {
+                ([("channel", channel.as_str()), ("kind", kind.name()), ("name", name)], ms / 1_000)
+            })
         });
         encode_gauges(
             &mut encoder,
@@ -94,9 +95,7 @@ impl Collector for State {
                 "change_timestamp_seconds",
                 "Time of a release, rollback, kill, or start of a timer or value, in the last day.",
             ),
-            Vec::from_iter(changes).iter().map(|(channel, kind, name, seconds)| {
-                ([("channel", channel.as_str()), ("kind", kind), ("name", name)], *seconds)
-            }),
+            changes,
         )?;
         encode_gauges(
             &mut encoder,
@@ -175,24 +174,19 @@ impl Collector for State {
     }
 }
 
-/// Escapes a label's value, which the encoder writes as it is.
-pub(super) fn escape(value: &str) -> String {
-    value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
-}
-
 /// Encodes a few hosts for each code, which the descriptions of alerts name.
 fn encode_finding_hosts(encoder: &mut DescriptorEncoder, findings: &[Finding]) -> fmt::Result {
-    let mut hosts = BTreeMap::<&str, BTreeSet<String>>::new();
+    let mut hosts = BTreeMap::<&str, BTreeSet<&str>>::new();
     for (code, host) in findings.iter().filter_map(|one| Some((&one.code, one.node.as_ref()?))) {
         let known = hosts.entry(code).or_default();
-        known.extend((known.len() < HOSTS_MAX).then(|| escape(host)));
+        known.extend((known.len() < HOSTS_MAX).then_some(host.as_str()));
     }
     encode_gauges(
         encoder,
         ("finding_host_info", "Always 1, for up to five hosts that have a finding of each code."),
         hosts
             .iter()
-            .flat_map(|(code, all)| all.iter().map(|host| ([("code", *code), ("host", host)], 1))),
+            .flat_map(|(code, all)| all.iter().map(|host| ([("code", *code), ("host", *host)], 1))),
     )
 }
 
@@ -226,6 +220,23 @@ pub(super) fn encode_gauges<'a, const N: usize>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn labels_are_escaped_once() {
+        let name = r#"EU\shop "blue""#;
+        let finding = Finding::new(Code::MemberDown, "down", "start it").on_node(name);
+        let change = BTreeMap::from([((Kind::Release, name.to_owned()), 1_000)]);
+        let metrics = super::super::Metrics::new();
+        metrics.set_state(NodeState {
+            name: name.to_owned(),
+            findings: vec![finding],
+            changes: BTreeMap::from([("hunt/prod".to_owned(), change)]),
+            ..NodeState::default()
+        });
+        for text in [metrics.encode(), metrics.encode_prometheus()] {
+            assert_eq!(text.matches(r#"="EU\\shop \"blue\"""#).count(), 3, "{text}");
+        }
+    }
 
     #[test]
     fn every_code_is_exported() {

@@ -261,7 +261,7 @@ async fn live_version_is_retained_after_failed_rollouts() {
     }
     let sample = format!("cairn_version_rejected{{channel=\"{CHANNEL}\"}} 1\n");
     let exported = async {
-        while !agent.scrape().await.contains(&sample) {
+        while !agent.scrape().await.encode().contains(&sample) {
             tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         }
     };
