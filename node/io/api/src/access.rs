@@ -11,7 +11,7 @@
 //! An agent that receives a token therefore cannot use it to change which version is live, except that a
 //! publisher token's health signals can fail a canary.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use axum::body::Body;
 use axum::extract::{MatchedPath, Request, State};
@@ -22,17 +22,14 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use cairn_trust::token;
 use cairn_types::problem::Problem;
-use http_body_util::BodyExt as _;
 
-use crate::Api;
 use crate::key_access::ClientKeys;
 use crate::key_scope::KeyScope;
 use crate::routes::{ROUTES, Route};
+use crate::{Api, body};
 
 /// The one route on which a token has the scope of the key that signed it, because it restarts servers.
 const REPAIR: &str = "/v1/repair";
-/// Timeout for draining the body of a rejected request.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Middleware that rejects a request unless its token or key authorizes it.
 pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Response {
@@ -58,12 +55,10 @@ pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Resp
     }
 }
 
-async fn refuse(api: &Api, problem: Problem, mut body: Body) -> Response {
+async fn refuse(api: &Api, problem: Problem, body: Body) -> Response {
     api.agent.metrics().api_refused(&problem.code);
     tracing::debug!(code = problem.code, detail = problem.detail, "API request refused");
-    // A client that is still sending would otherwise see a connection reset instead of the error.
-    let drain = async { while let Some(Ok(_)) = body.frame().await {} };
-    let _ = tokio::time::timeout(DRAIN_TIMEOUT, drain).await;
+    body::discard(body).await;
     let is_unauthorized = problem.status == StatusCode::UNAUTHORIZED.as_u16();
     let mut response = problem.into_response();
     if is_unauthorized {

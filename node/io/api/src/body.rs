@@ -15,6 +15,15 @@ use serde::Serialize;
 /// Timeout for reading a body. The largest bundle takes seconds; without a timeout, a stalled client would
 /// hold its connection slot and block shutdown forever.
 const READ_TIMEOUT: Duration = Duration::from_secs(300);
+/// Timeout for draining the body of a refused request.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Drains the body of a refused request. A client that is still sending would otherwise see a connection reset
+/// instead of the error.
+pub(crate) async fn discard(mut body: Body) {
+    let drain = async { while let Some(Ok(_)) = body.frame().await {} };
+    let _ = tokio::time::timeout(DRAIN_TIMEOUT, drain).await;
+}
 
 /// Reads a body of at most `limit_bytes`. A larger `Content-Length` is rejected without reading.
 ///

@@ -1,12 +1,14 @@
 //! API connections: accepts them within a listener's [`Limits`], and serves HTTP on them.
 
 use axum::Router;
+use axum::body::Body;
 use axum::http::Request;
 use axum::response::Response;
 use axum::serve::Listener;
 use cairn_types::host;
-use futures::TryFutureExt as _;
 use futures::future::{self, Either};
+use futures::{FutureExt as _, TryFutureExt as _};
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::TokioIo;
@@ -15,9 +17,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::Api;
 use crate::idle::{Busy, CONNECTION_STATE, Connections, GuardedBody};
 use crate::limits::{Class, Limits};
+use crate::{Api, outdated};
 
 /// What a connection's requests pass before the router. As a layer of the router, it would cost each request
 /// several allocations.
@@ -88,16 +90,22 @@ pub(super) async fn serve_connection(
 ) {
     let state = CONNECTION_STATE.get();
     let (routes, shared) = (TowerToHyperService::new(routes), state.clone());
-    let service = service_fn(move |mut request: Request<_>| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
         let class = Class::of(&request);
         let busy = Busy::acquire(&shared, class);
+        let too_old = outdated::client_release(request.headers()).filter(|one| one.is_too_old());
         let immediate = match &busy {
             Err(limit) if class != Class::Probe => Some(class.overloaded(*limit)),
+            _ if too_old.is_some() => None,
             _ => front.respond(&mut request),
         };
-        let response = match immediate {
-            Some(response) => Either::Left(future::ok(response)),
-            None => Either::Right(routes.call(request)),
+        let response = match (immediate, too_old) {
+            (Some(response), _) => Either::Left(future::ok(response)),
+            (None, Some(release)) => {
+                let refusal = outdated::refuse(release, Body::new(request.into_body()));
+                Either::Right(Either::Left(refusal.map(Ok).boxed()))
+            }
+            (None, None) => Either::Right(Either::Right(routes.call(request))),
         };
         response.map_ok(|response| response.map(|body| GuardedBody { body, _busy: busy.ok() }))
     });

@@ -45,11 +45,8 @@ pub async fn install(
     let list = body::read(&headers, body, KEY_LIST_BYTES_MAX).await?;
     let current = api.agent.verifier().keyring();
     match SignedKeyList::decode(&list).map(|list| (succession(&current, &list), list)) {
-        Ok((Succession::Accept(next), _)) => {
-            if !query.discard || next.root() == current.root() {
-                check_losses(&api, &current, &next).await?;
-            }
-            check_members(&api, &current, &next).await?;
+        Ok((Succession::Accept(next), _)) if !query.discard || next.root() == current.root() => {
+            check_losses(&api, &current, &next).await?;
         }
         // Its revocations never took effect, so the agent must not report them as lost.
         Ok((Succession::Older, list)) if list != *current.signed() => {
@@ -97,20 +94,6 @@ async fn check_losses(api: &Api, current: &Keyring, next: &Keyring) -> Result<()
     Err(Problem::of(StatusCode::CONFLICT, "keys-outdated", "the key list was refused")
         .detail(format!("it would lose {}", losses.join(", ")))
         .hint(hint))
-}
-
-/// Refuses the first approval rule while older agents are members, because they would stop following changes.
-async fn check_members(api: &Api, current: &Keyring, next: &Keyring) -> Result<(), Problem> {
-    if next.approvals().rules.is_empty() || !current.approvals().rules.is_empty() {
-        return Ok(());
-    }
-    // The view of any name lists the outdated nodes of the whole fleet.
-    let view = api.agent.channel_view("").await.map_err(Problem::stopped)?;
-    view.admit_approval_rule().map_err(|refusal| {
-        Problem::of(StatusCode::UNPROCESSABLE_ENTITY, "keys-refused", "the key list was refused")
-            .detail(refusal.to_string())
-            .hint("upgrade them, or remove the rule with `cairn keys approval --off`")
-    })
 }
 
 fn to_problem(error: &RenewKeysError) -> Problem {

@@ -39,6 +39,7 @@ mod limits;
 pub mod metrics;
 pub mod ofrep;
 pub mod openapi;
+mod outdated;
 pub mod params;
 pub mod publish;
 pub mod receipts;
@@ -64,9 +65,8 @@ pub mod wait;
 
 use std::sync::Arc;
 
-use axum::http::header::USER_AGENT;
 use axum::http::{HeaderMap, StatusCode};
-use cairn_agent::agent::{AgentHandle, EventChannel};
+use cairn_agent::agent::AgentHandle;
 use cairn_runtime::live::Live;
 use cairn_types::channels::Channel;
 use cairn_types::problem::Problem;
@@ -99,7 +99,7 @@ pub struct ApiState {
 
 /// Counts a request as a sign of a running game, unless one of Cairn's commands has sent it.
 fn note_request(live: &Live, headers: &HeaderMap) {
-    if !headers.get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"cairn/")) {
+    if outdated::client_release(headers).is_none() {
         live.note_request();
     }
 }
@@ -192,13 +192,13 @@ impl Api {
     /// # Errors
     /// 404 otherwise, because a mistyped channel would reach no consumer. 503 until the agent has
     /// synchronized.
-    pub async fn check_event_channel(&self, name: &str) -> Result<EventChannel, Problem> {
+    pub async fn check_event_channel(&self, name: &str) -> Result<(), Problem> {
         let (served, known) = (
             self.agent.channels(),
             self.agent.event_channel(name).await.map_err(Problem::stopped)?,
         );
         if known.has_record || served.iter().any(|channel| channel == name) {
-            return Ok(known);
+            return Ok(());
         }
         if !known.is_synchronized {
             let title = "this agent does not know the fleet's channels yet";

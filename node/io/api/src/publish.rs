@@ -100,7 +100,7 @@ pub async fn single(State(api): State<Api>, request: Request) -> Result<Response
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
     let settings = Settings::parse(&headers, level.as_deref(), timeout_ms, cursor.as_deref())?;
     if let Some(channel) = &channel {
-        check_channel(&api, channel).await.map_err(|problem| problem.field("channel"))?;
+        api.check_event_channel(channel).await.map_err(|problem| problem.field("channel"))?;
     }
     let event =
         settings.event(BatchEvent { topic, channel, payload, key }, settings.idempotency.clone());
@@ -144,7 +144,7 @@ pub async fn batch(State(api): State<Api>, request: Request) -> Result<Response,
         let is_checked =
             all.last().is_some_and(|last: &PublishEvent| last.channel == event.channel);
         if let Some(channel) = event.channel.as_ref().filter(|_| !is_checked) {
-            let checked = check_channel(&api, channel).await;
+            let checked = api.check_event_channel(channel).await;
             checked.map_err(|problem| problem.field(format!("events[{index}].channel")))?;
         }
         all.push(event);
@@ -159,17 +159,6 @@ pub async fn batch(State(api): State<Api>, request: Request) -> Result<Response,
     let repeated = !published.is_empty() && published.iter().all(|one| one.is_retry);
     let ids = published.iter().map(|one| one.id.to_string()).collect();
     Ok(accepted(&AcceptedBatch { ids, level: show_level(settings.level), repeated }, repeated))
-}
-
-async fn check_channel(api: &Api, channel: &str) -> Result<(), Problem> {
-    let Some(older) = api.check_event_channel(channel).await?.older_agents else { return Ok(()) };
-    Err(Problem::of(
-        StatusCode::CONFLICT,
-        "agents-outdated",
-        "some agents would deliver the event to every channel",
-    )
-    .detail(format!("they run a release before 0.5: {older}"))
-    .hint("upgrade them, or publish without a channel"))
 }
 
 fn accepted(value: &impl Serialize, is_repeated: bool) -> Response {

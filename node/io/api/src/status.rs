@@ -2,7 +2,6 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -23,7 +22,6 @@ pub struct StatusQuery {
 pub async fn read(
     State(api): State<Api>,
     Query(query): Query<StatusQuery>,
-    headers: HeaderMap,
 ) -> Result<Response, Problem> {
     if let Some(generation) = query.generation {
         let wait = wait::parse(query.wait.as_deref())?;
@@ -33,10 +31,6 @@ pub async fn read(
         };
         let _ = tokio::time::timeout(wait, api.agent.await_activation(channel, generation)).await;
     }
-    let mut status = api.agent.status().await.map_err(Problem::stopped)?;
-    // CLIs and bridges before 0.6 send no `User-Agent`.
-    if !headers.contains_key(header::USER_AGENT) {
-        status.add_placeholders();
-    }
+    let status = api.agent.status().await.map_err(Problem::stopped)?;
     Ok(Json(status).into_response())
 }

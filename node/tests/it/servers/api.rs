@@ -94,6 +94,40 @@ async fn each_listener_serves_only_its_intended_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_cairn_client_before_the_previous_release_is_refused() {
+    let _slot = slot::take();
+    let home = tempfile::tempdir().unwrap();
+    let socket = home.path().join("api.sock");
+    let api = ApiConfig { socket: Some(socket.clone()), ..loopback_api() };
+    let node = Node::start(config(home.path(), "solo", Vec::new()), api).await.unwrap();
+    let url = node.info().api;
+    let request = |line, client| Request::new(&url, line).header("user-agent", client);
+
+    // The refusal must also reach a client that is still sending.
+    let upload = request("PUT /v1/bundles", "cairn/0.10.0").body("x".repeat(16 << 20));
+    for (request, release) in [(request("GET /v1/status", "cairn/0.6.1"), "0.6"), (upload, "0.10")]
+    {
+        let problem = request.returns(400).json().unwrap();
+        assert_eq!(problem["code"], "client-outdated");
+        assert!(problem["detail"].as_str().unwrap().contains(&format!("is Cairn {release},")));
+        assert!(problem["hint"].as_str().unwrap().contains("through 0.11"), "{problem}");
+    }
+    for client in ["cairn/0.11.0", "cairn/0.12.0", "cairn/1.0.0", "cairn/", "cairn/x", "game/0.1.0"]
+    {
+        request("GET /v1/status", client).returns(200);
+    }
+    for (header, status) in [("user-agent: cairn/0.10.0", "400"), ("host: unix", "200")] {
+        let mut stream = UnixStream::connect(&socket).await.unwrap();
+        let request = format!("GET /v1/status HTTP/1.1\r\n{header}\r\nconnection: close\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{header}: {response}");
+    }
+    node.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idempotency_key_reuse_with_a_different_event_is_rejected() {
     let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();

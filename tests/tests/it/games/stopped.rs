@@ -58,7 +58,7 @@ async fn a_game_that_uses_http_counts_as_running_but_monitoring_and_commands_do_
         cluster.get(3, path).await?;
     }
     cluster.metric(3, "cairn_members").await?;
-    let command = [("user-agent", "cairn/0.10.0")];
+    let command = [("user-agent", concat!("cairn/", env!("CARGO_PKG_VERSION")))];
     cairn_harness::http::send(cluster.agents[3].endpoint()?, "GET", "/v1/params", &command, "")
         .await?
         .ok()?;
