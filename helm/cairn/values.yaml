@@ -58,7 +58,7 @@ controllers:
   # replicas: 3
 
   # Whether controllers serve `channels` too. If false, they have no channel of their own, so commands need --channel
-  # once the fleet has several. Recommended: false, which needs Cairn 0.6.
+  # once the fleet has several. Recommended: false.
   serveChannels: true
 
   # Webhooks and metric gates by name, with the keys of their tables in cairn.toml, such as

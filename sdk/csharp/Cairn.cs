@@ -1624,7 +1624,7 @@ namespace Cairn
         /// all topics, the agent's channels, and the cursor that the agent stores. The agent is as for
         /// EventPublisher. Save the latest message's cursor with the game's state, and pass it here: otherwise a
         /// crash loses the events that were acknowledged after the last save. Events that are older than a
-        /// positive maxAge are skipped and reported as a gap; agents up to 0.5.1 refuse that.</summary>
+        /// positive maxAge are skipped and reported as a gap.</summary>
         public EventConsumer(string name, string[] topics = null, string[] channels = null, string cursor = null, string agent = null, TimeSpan? maxAge = null)
         {
             if (maxAge <= TimeSpan.Zero) throw new ArgumentOutOfRangeException(nameof(maxAge), "the maximum age must be positive");

@@ -33,8 +33,7 @@ type ConsumerOptions struct {
 	// Cursor overrides the agent's cursor. Save the latest Message.Cursor with the game's state, and pass it here.
 	// Otherwise a crash loses the events that were acknowledged after the last save.
 	Cursor string
-	// MaxAge skips older events, and reports them as a MessageGap. Zero means no limit. Agents up to 0.5.1
-	// refuse any other value.
+	// MaxAge skips older events, and reports them as a MessageGap. Zero means no limit.
 	MaxAge time.Duration
 }
 
@@ -319,7 +318,7 @@ func (consumer *Consumer) header() http.Header {
 }
 
 // awaitPause returns when the session ends, or one heartbeat after it is both stale and open. Until then the
-// reader can find a buffered replacement, which an agent of 0.5.1 would not report again.
+// reader can find a buffered replacement.
 func (consumer *Consumer) awaitPause(session context.Context) {
 	timer := time.NewTimer(heartbeat)
 	defer timer.Stop()

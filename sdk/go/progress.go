@@ -61,7 +61,7 @@ func (link *link) report(version *Version, activity uint32, counts requestCounts
 	link.writing <- struct{}{}
 	defer link.unlock()
 	// A periodic report after an orderly exit would turn it into a crash.
-	if version.about.Progress && !link.isFinished {
+	if !link.isFinished {
 		link.isFinished = activity == activityClosed
 		link.write(context.Background(), kindProgress, counts.appendTo(version.reads.take(appendUint32(nil, activity), version.Version)))
 	}

@@ -63,10 +63,7 @@ func (rules *Rules) Signal(ctx context.Context, ok bool, reason string) error {
 	rules.signalling.Lock()
 	defer rules.signalling.Unlock()
 	_, version := rules.current()
-	verdict := signal{OK: ok, Reason: reason, Version: version.Version}
-	if version.about.Reports {
-		verdict.Game = rules.game
-	}
+	verdict := signal{OK: ok, Reason: reason, Version: version.Version, Game: rules.game}
 	rules.mutex.Lock()
 	rules.alarm = nil
 	if !ok {
@@ -143,7 +140,7 @@ func (rules *Rules) failed(ctx context.Context, packed batch, contexts []Context
 		if engine := rules.local.current(); engine.version == packed.version {
 			engine.report(kindFailed, failures(len(packed.errors), trigger, packed.err.Error()))
 		}
-	} else if link, version := rules.current(); link != nil && version == packed.version && version.about.Reports {
+	} else if link, version := rules.current(); link != nil && version == packed.version {
 		link.reportErrors(ctx, len(packed.errors), trigger, packed.err.Error())
 	}
 }

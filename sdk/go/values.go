@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"sort"
-	"strconv"
 	"time"
 )
 
@@ -15,10 +14,6 @@ import (
 // as Eval does. The player is a decimal id, a UUID or other text; with the zero time, the values follow
 // their schedules. The result keeps its version, so call For again after Changed.
 func (rules *Rules) For(ctx context.Context, player string, at time.Time) (*Version, error) {
-	return rules.resolve(ctx, waitForAgent, player, at)
-}
-
-func (rules *Rules) resolve(ctx context.Context, patience patience, player string, at time.Time) (*Version, error) {
 	body := append(make([]byte, 8), player...)
 	if len(player) > playerBytesMax {
 		return nil, fmt.Errorf("the player has %d bytes, limit %d", len(player), playerBytesMax)
@@ -26,7 +21,7 @@ func (rules *Rules) resolve(ctx context.Context, patience patience, player strin
 	if !at.IsZero() {
 		binary.LittleEndian.PutUint64(body, uint64(at.UnixMilli()))
 	}
-	reply, err := rules.ask(ctx, patience, func(*Version) (uint32, []byte, error) { return kindResolve, body, nil })
+	reply, err := rules.ask(ctx, waitForAgent, func(*Version) (uint32, []byte, error) { return kindResolve, body, nil })
 	if err != nil {
 		return nil, err
 	}
@@ -54,15 +49,9 @@ func (rules *Rules) param(ctx context.Context, patience patience, name string, p
 		binary.LittleEndian.PutUint64(body, uint64(at.UnixMilli()))
 	}
 	binary.LittleEndian.PutUint64(body[8:], player)
-	reply, err := rules.ask(ctx, patience, func(version *Version) (uint32, []byte, error) {
-		if !version.about.Param {
-			return 0, nil, errOlderAgent
-		}
-		return kindParam, appendText(body, name), nil
-	})
-	if err == errOlderAgent {
-		return rules.paramThroughFor(ctx, patience, name, player, at)
-	} else if err != nil {
+	body = appendText(body, name)
+	reply, err := rules.ask(ctx, patience, func(*Version) (uint32, []byte, error) { return kindParam, body, nil })
+	if err != nil {
 		return Value{}, "", err
 	}
 	version := reply.version
@@ -78,20 +67,6 @@ func (rules *Rules) param(ctx context.Context, patience patience, name string, p
 	}
 	raw := int64(binary.LittleEndian.Uint64(reply.body))
 	return version.value(slot, raw), string(reply.body[8:]), nil
-}
-
-var errOlderAgent = errors.New("the agent or the C library is older than 0.10")
-
-func (rules *Rules) paramThroughFor(ctx context.Context, patience patience, name string, player uint64, at time.Time) (Value, string, error) {
-	version, err := rules.resolve(ctx, patience, strconv.FormatUint(player, 10), at)
-	if err != nil {
-		return Value{}, "", err
-	}
-	value, ok := version.Param(name)
-	if !ok {
-		return Value{}, "", noParam(version, name)
-	}
-	return value, version.Variant(name), nil
 }
 
 func noParam(version *Version, name string) error {

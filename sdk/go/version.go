@@ -117,9 +117,6 @@ type about struct {
 	Pity       [][2]string `json:"pity"`
 	Fragments  []fragment  `json:"fragments"`
 	Content    catalog     `json:"content"`
-	Reports    bool        `json:"reports"`
-	Progress   bool        `json:"progress"`
-	Param      bool        `json:"param"`
 }
 
 type slot struct {

@@ -63,7 +63,7 @@ pub fn beat_path(state: &Path) -> PathBuf {
 /// Liveness of the local agent, as seen by a game.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Agent {
-    /// No agent has run yet, or it is of release 0.1, which writes no heartbeat.
+    /// No agent has run yet.
     #[default]
     Unknown,
     /// The agent is running.

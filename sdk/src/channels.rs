@@ -1,8 +1,7 @@
 //! The channels that the agent serves, which it lists in `STATE/live/channels`.
 //!
 //! The file has the line `run ID`, with the run id of the agent's heartbeat, and a line `channel NAME` for each
-//! channel. Readers skip other lines. Agents before 0.10 write no such file, and leave that of a later release in
-//! place, so it holds only for its run.
+//! channel. Readers skip other lines. The file holds only for that run, because the next one may serve other channels.
 
 use std::path::{Path, PathBuf};
 

@@ -547,10 +547,4 @@ impl Context {
         let found = self.version.image().fields(trigger).nth(usize::from(field));
         found.map_or_else(|| field.to_string(), |field| field.name.to_owned())
     }
-
-    /// Type of a field by index.
-    #[must_use]
-    pub fn field_type(&self, field: u16) -> Option<Type> {
-        self.fields.get(usize::from(field)).map(|slot| slot.ty)
-    }
 }

@@ -25,8 +25,7 @@ const OPTIONAL: WasmFeatures = WasmFeatures::GC_TYPES
 /// defense in depth, although the whitelist already proves termination.
 ///
 /// wasmtime rejects code compiled with different settings, and it derives some settings from the
-/// environment or from its Cargo features, which may differ in a game. Each is therefore set explicitly to
-/// its value in release 0.1, so that games linked with that release can load code compiled today.
+/// environment or from its Cargo features, which may differ in a game. Each is therefore set explicitly.
 #[must_use]
 pub fn config() -> wasmtime::Config {
     let mut config = wasmtime::Config::new();
@@ -99,14 +98,6 @@ impl Engine {
     pub fn key() -> String {
         let (arch, os) = (std::env::consts::ARCH, std::env::consts::OS);
         format!("wasmtime-{}-{arch}-{os}-{CONFIG_VERSION}", wasmtime_environ::VERSION)
-    }
-
-    /// The cache key used by games linked with SDK 0.1. They load the same code that
-    /// [`Engine::key`] names.
-    #[must_use]
-    pub fn first_key() -> String {
-        let (arch, os) = (std::env::consts::ARCH, std::env::consts::OS);
-        format!("wasmtime48-{arch}-{os}-1")
     }
 
     /// Interrupts evaluations that span two calls of this method. A host may call it from a timer

@@ -1,7 +1,7 @@
 //! The host's zone and shard, which the agent states in `STATE/live/scope`.
 //!
 //! The file has the lines `zone NAME` and `shard NAME`, each only if the agent has that setting. Readers skip other
-//! lines. Agents before 0.8 write no such file.
+//! lines.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ pub const HOST: &str = "@host";
 const FILE_BYTES_MAX: u64 = 4 << 10;
 
 /// The scope in which a [`Reader`](crate::Reader) takes its agent's zone and shard, and so gets the values that the
-/// agent's API gives. Without an agent, or with one before 0.8, there is neither.
+/// agent's API gives. Without an agent, there is neither.
 #[must_use]
 pub fn host_scope() -> Scope {
     Scope { zone: Some(HOST.to_owned()), shard: Some(HOST.to_owned()) }

@@ -1,4 +1,4 @@
-//! Sends a reader's reports without blocking. They are dropped if the agent is slow, absent or too old.
+//! Sends a reader's reports without blocking. They are dropped if the agent is slow or absent.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{ErrorKind, Read as _, Write as _};
@@ -204,7 +204,7 @@ impl Reporter {
         (self.link, self.reserve) = (None, Reserve::default());
     }
 
-    /// Sends the last report of a dropped reader. An agent before 0.8 takes it for an orderly exit.
+    /// Sends the last report of a dropped reader.
     pub(crate) fn release(&mut self, has_exit_status: bool) {
         if has_exit_status && !self.is_ended {
             self.is_released = true;

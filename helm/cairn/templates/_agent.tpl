@@ -107,8 +107,8 @@ The agent's container and volumes. Each template takes the chart's context and t
 {{- end }}
 {{- with $etcd.secret }}
 - {name: CAIRN_ETCD_USER, valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: username, optional: true}}}
-{{- /* Only a file follows a rotation. It excludes a password in `env`, and before 0.8 it had to exist. */}}
-{{- $needsVariable := regexMatch `^v?0\.[0-7]([.-]|$)` (toString $root.Values.image.tag) }}
+{{- /* Only a file follows a rotation. It excludes a password in `env`. */}}
+{{- $needsVariable := false }}
 {{- range $root.Values.env }}{{ if eq .name "CAIRN_ETCD_PASSWORD" }}{{ $needsVariable = true }}{{ end }}{{ end }}
 {{- if $needsVariable }}
 - {name: CAIRN_ETCD_PASSWORD, valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: password, optional: true}}}

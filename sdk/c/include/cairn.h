@@ -70,7 +70,7 @@ typedef enum cairn_status {
  */
 typedef enum cairn_agent {
     /**
-     * No agent has run yet, or it is of release 0.1, which writes no heartbeat.
+     * No agent has run yet.
      */
     CAIRN_AGENT_UNKNOWN = 0,
     /**
@@ -1112,7 +1112,7 @@ enum cairn_status cairn_consumer_open(const char *agent,
 
 /**
  * Like `cairn_consumer_open`, but skips events that are older than `max_age_ms`, and reports them as
- * `CAIRN_MESSAGE_GAP`. The age must be positive. Agents up to 0.5.1 refuse the subscription.
+ * `CAIRN_MESSAGE_GAP`. The age must be positive.
  */
 enum cairn_status cairn_consumer_open_max_age(const char *agent,
                                               const char *name,

@@ -31,7 +31,7 @@ pub enum cairn_status {
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum cairn_agent {
-    /// No agent has run yet, or it is of release 0.1, which writes no heartbeat.
+    /// No agent has run yet.
     CAIRN_AGENT_UNKNOWN = 0,
     /// The agent is running.
     CAIRN_AGENT_RUNNING = 1,

@@ -43,7 +43,7 @@ export interface ConsumerOptions extends AgentOptions {
    * Otherwise a crash loses the events that were acknowledged after the last save.
    */
   readonly cursor?: string | undefined;
-  /** Skips older events, and reports them as a gap. It must be positive. Agents up to 0.5.1 refuse it. */
+  /** Skips older events, and reports them as a gap. It must be positive. */
   readonly maxAgeMs?: number | undefined;
 }
 
@@ -245,7 +245,7 @@ export class Consumer implements AsyncIterable<Message> {
 
   /**
    * Interrupts a stream one heartbeat after it is both stale and open. Until then the reader can find a buffered
-   * replacement, which an agent of 0.5.1 would not report again.
+   * replacement.
    */
   #detectPauses(): ReturnType<typeof setInterval> {
     let stale: Body | undefined;

@@ -197,9 +197,7 @@ export class Rules {
   #report(): void {
     const version = this.#current();
     const [activity, counts] = this.#requests.take(this.#activity);
-    if (version.about.progress === true) {
-      this.#link?.send(PROGRESS, [...version.reads.take(activity, version.version), ...counts]);
-    }
+    this.#link?.send(PROGRESS, [...version.reads.take(activity, version.version), ...counts]);
     if (this.#activity === Activity.active) {
       this.#activity = Activity.quiet;
     }
@@ -298,8 +296,8 @@ export class Rules {
    * restarts. On another machine, the token needs the publisher role.
    */
   signal(ok: boolean, reason = ""): Promise<void> {
-    const { channel, version, reports } = this.#current().about;
-    const body = { ok, reason: reason.trim() || "no reason given", version, ...(reports && { game: this.#game }) };
+    const { channel, version } = this.#current().about;
+    const body = { ok, reason: reason.trim() || "no reason given", version, game: this.#game };
     this.#alarm = ok ? undefined : reason;
     const path = `/v1/signals?channel=${encodeURIComponent(channel)}`;
     const sent = this.#signalled.then(() => post(this.options, path, body, this.#timeoutMs));
@@ -310,7 +308,7 @@ export class Rules {
 
   /** Reports a context that could not be encoded, so that the agent's gates count the error. */
   #reportInvalid(trigger: string, problem: Problem, version: Version): void {
-    if (version === this.#version && version.about.reports === true) {
+    if (version === this.#version) {
       this.#link?.reportError(trigger, problem.message);
     }
   }

@@ -33,12 +33,8 @@ export interface About {
   readonly digest: string;
   readonly schema: string;
   readonly off: readonly string[];
-  /** Absent if the agent is older than 0.5. @internal */
+  /** @internal */
   readonly content?: Catalog;
-  /** Whether the agent takes reports of failures, and signals per game. @internal */
-  readonly reports?: boolean;
-  /** Whether the agent takes progress frames. @internal */
-  readonly progress?: boolean;
   /** @internal */
   readonly values?: Values;
   readonly params: readonly (Slot & { readonly raw: string })[];

@@ -91,10 +91,7 @@ fn read(dir: &Path) -> Result<String, String> {
     let checked = permissions::check_dir(dir, FileKind::Data);
     match checked.and_then(|()| permissions::read(&path, FILE_BYTES_MAX, FileKind::Data)) {
         Ok(Some(bytes)) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-        Ok(None) => Err(format!(
-            "{} does not exist; is an agent of release 0.5 or later running there?",
-            path.display()
-        )),
+        Ok(None) => Err(format!("{} does not exist; is an agent running there?", path.display())),
         Err(error) => {
             Err(error.source().map_or(error.to_string(), |cause| format!("{error}: {cause}")))
         }

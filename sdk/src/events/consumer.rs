@@ -177,7 +177,7 @@ impl<'a> Subscription<'a> {
     }
 
     /// Skips events that are older than `max_age`, and reports them as a
-    /// [`Kind::Gap`](super::Kind::Gap). It must be positive. Agents up to 0.5.1 refuse it.
+    /// [`Kind::Gap`](super::Kind::Gap). It must be positive.
     pub fn max_age(self, max_age: Duration) -> Subscription<'a> {
         Subscription { max_age: Some(max_age), ..self }
     }

@@ -67,7 +67,7 @@ impl Session {
     }
 
     /// Closes a stale stream one heartbeat after the pause. The delay lets the reader find a buffered
-    /// `replaced` message, which a 0.5.1 agent sends only once.
+    /// `replaced` message.
     pub(super) fn detect_pauses(&self) {
         let mut was_stale = false;
         while self.cancellation.sleep(HEARTBEAT) {

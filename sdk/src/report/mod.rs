@@ -127,7 +127,7 @@ pub enum Activity {
     Idle = 2,
     /// The game has closed the reader cleanly.
     Closed = 3,
-    /// The process exits with 0, and has not closed the reader. Agents before 0.8 ignore this and the later ones.
+    /// The process exits with 0, and has not closed the reader.
     Exited = 4,
     /// The process exits with an error status that does not stand for SIGINT or SIGTERM.
     Failed = 5,

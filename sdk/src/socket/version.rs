@@ -36,6 +36,7 @@ pub struct VersionInfo<'a, S> {
     /// Table and entry of each pity counter.
     pity: Vec<(&'a str, &'a str)>,
     fragments: Vec<Fragment<'a>>,
+    // The Go and Node packages of 0.11 send these frames only if told so.
     /// Always true: this agent accepts `FAILED` frames, and signals that name their game.
     reports: bool,
     /// Always true: this agent accepts `PROGRESS` frames.
@@ -143,7 +144,7 @@ impl<'a, S> VersionInfo<'a, S> {
         let is_listed = |name: &str| !(follows_schedules && values.may_change(name));
         let mut off = kills.names().to_vec();
         if !follows_schedules {
-            // Within a generation, packages before 0.6 notify their game only if `off` changes.
+            // Within a generation, such a client may notify its game only if `off` changes.
             off.extend(
                 image.next_change(query.scope, query.now_ms).map(|at| format!("@until:{at}")),
             );

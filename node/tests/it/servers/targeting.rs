@@ -168,7 +168,7 @@ fn reads_watches_and_sockets_follow_the_clock() {
 
     let second: Value = serde_json::from_slice(&frames.next().1).unwrap();
     assert!(next_change(&second["values"]) > next_change(&first["values"]));
-    // A client before 0.6 reads only `params`, and notifies its game if `off` differs.
+    // A client that follows no schedules reads only `params`, and notifies its game if `off` differs.
     assert_ne!(first["off"], second["off"]);
     for version in [first, second] {
         let raw = (next_change(&version["values"]) % 2_000 / 1_000).to_string();

@@ -44,7 +44,7 @@ pub unsafe extern "C" fn cairn_consumer_open(
 }
 
 /// Like `cairn_consumer_open`, but skips events that are older than `max_age_ms`, and reports them as
-/// `CAIRN_MESSAGE_GAP`. The age must be positive. Agents up to 0.5.1 refuse the subscription.
+/// `CAIRN_MESSAGE_GAP`. The age must be positive.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_consumer_open_max_age(
     agent: *const c_char,

@@ -253,8 +253,7 @@ class Rules:
         """Let the library update: it keeps the version of a context, because rolls may follow."""
         # An interrupted call still needs its context.
         if self._has_context and RequestScope._has_streamed and self._handle.depth == 1:
-            if _native.HAS_STREAMS:
-                _native.library.cairn_end(handle)
+            _native.library.cairn_end(handle)
             self._has_context = False
 
     def pinned(self) -> Rules:

@@ -282,6 +282,7 @@ def _load() -> CDLL:
         "cairn_pin": (Handle, POINTER(Handle)),
         "cairn_content_param": (Handle, text, text, POINTER(Cell)),
         "cairn_content_param_for": (Handle, text, text, *target, POINTER(Cell), POINTER(Text)),
+        "cairn_end": (Handle,),
         "cairn_content_file": (Handle, text, POINTER(File)),
         "cairn_content_table": (Handle, text, text, POINTER(Table)),
         "cairn_table_column": (POINTER(Table), text, text, c_bool, POINTER(c_size_t)),
@@ -299,13 +300,13 @@ def _load() -> CDLL:
     for release in (library.cairn_close, library.cairn_unpin, library.cairn_request_long_lived):
         release.argtypes = (Handle,)
         release.restype = None
-    for end in (library.cairn_release, library.cairn_request_end):
+    for end in (
+        library.cairn_release,
+        library.cairn_request_end,
+        library.cairn_request_client_left,
+    ):
         end.argtypes = (Handle, c_bool)
         end.restype = None
-    if hasattr(library, "cairn_end"):
-        library.cairn_end.argtypes = (Handle,)
-        library.cairn_request_client_left.argtypes = (Handle, c_bool)
-        library.cairn_request_client_left.restype = None
     library.cairn_content_file_at.argtypes = (Handle, c_size_t, POINTER(File))
     library.cairn_content_file_at.restype = c_bool
     library.cairn_list_next.argtypes = (POINTER(Cell), POINTER(Cell))
@@ -314,5 +315,3 @@ def _load() -> CDLL:
 
 
 library = _load()
-HAS_STREAMS = hasattr(library, "cairn_end")
-"""Whether the library is of 0.11 or later, and so follows streams and counts departed clients."""

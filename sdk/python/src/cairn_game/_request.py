@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from http import HTTPStatus
 from typing import ClassVar, Final
 
-from ._native import HAS_STREAMS, Handle, library
+from ._native import Handle, library
 
 SCOPE_KEY: Final = "cairn.request"
 """The key under which middleware passes the :class:`RequestScope` to the application."""
@@ -38,7 +38,7 @@ class RequestScope:
     def _end(self, *, raised: bool) -> None:
         """End the request. Further calls have no effect."""
         raw, self._raw = self._raw, Handle()
-        if self.client_left is not None and HAS_STREAMS:
+        if self.client_left is not None:
             library.cairn_request_client_left(raw, self.client_left)
         ok = not raised and self.status < HTTPStatus.INTERNAL_SERVER_ERROR
         library.cairn_request_end(raw, ok if self.ok is None else self.ok)

@@ -262,7 +262,6 @@ class Consumer(_Client[Message]):
         a crash loses the events that were acknowledged after the last save.
 
         Events that are older than ``max_age`` seconds are skipped, and reported as a :class:`Gap`.
-        Agents up to 0.5.1 refuse that.
         """
         self._id = os.urandom(8).hex()
         subscription = (encode(name), *_array(topics), *_array(channels), encode(cursor))

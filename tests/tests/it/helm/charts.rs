@@ -72,9 +72,7 @@ fn only_controllers_get_webhooks_gates_and_their_secret() {
 #[ignore = "needs helm"]
 fn etcd_password_is_a_file_unless_the_agent_would_refuse_it() {
     for (setting, is_file) in [
-        ("image.tag=", true),
-        ("image.tag=0.10.0", true),
-        ("image.tag=0.7.0", false),
+        ("env[0].name=OTHER,env[0].value=own", true),
         ("env[0].name=CAIRN_ETCD_PASSWORD,env[0].value=own", false),
     ] {
         let settings = [&CAIRN_VALUES[..], &["etcd.secret=etcd", setting]].concat();

@@ -58,13 +58,9 @@ func start[T any](call func() T) <-chan T {
 }
 
 func openMock(listener net.Listener, options cairn.Options) (*cairn.Rules, net.Conn) {
-	return openMockOn(listener, options, `{"digest": "1"}`)
-}
-
-func openMockOn(listener net.Listener, options cairn.Options, version string) (*cairn.Rules, net.Conn) {
 	opened := start(func() *cairn.Rules { return must(cairn.Open(background, options)) })
 	conn, _ := respond(listener, upgrade)
-	announce(conn, version)
+	announce(conn, `{"digest": "1"}`)
 	return <-opened, conn
 }
 
@@ -201,6 +197,14 @@ func nextFrame(conn net.Conn) (kind uint32, body []byte) {
 	return head[1], body
 }
 
+// awaitRequest reads up to the next frame that is no progress frame.
+func awaitRequest(conn net.Conn) {
+	const progress = 4
+	for kind := uint32(progress); kind == progress; {
+		kind, _ = nextFrame(conn)
+	}
+}
+
 // counted is the counters 1 to 5 of docs/socket.md, and the sum of the buckets.
 type counted struct{ finished, failed, longLived, watched, abandoned, timed uint32 }
 
@@ -212,9 +216,9 @@ var (
 	failedStream = counted{failed: 1, longLived: 1}
 )
 
-// openService opens rules on a mock that asks for progress frames. Their version has the empty name.
+// openService opens rules on a mock. Their version has the empty name.
 func openService(t *testing.T, listener net.Listener, options cairn.Options) (*cairn.Rules, net.Conn) {
-	rules, conn := openMockOn(listener, options, `{"progress": true}`)
+	rules, conn := openMock(listener, options)
 	t.Cleanup(rules.Finish)
 	return rules, conn
 }
@@ -465,28 +469,25 @@ func TestAFlagDoesNotWaitForAFrozenOrLostAgent(t *testing.T) {
 		equal(t, flag.FellBack && flag.Bool() && flag.Err == cairn.ErrUnreachable, true)
 	}
 	listener, options := mock(t)
-	// The second agent is older than 0.10.
-	for _, version := range []string{`{"digest": "1", "param": true}`, `{"digest": "1"}`} {
-		rules, conn := openMockOn(listener, options, version)
-		read := func(ctx context.Context) cairn.Flag { return rules.Flag(ctx, "shop", 7, cairn.Value{Raw: 1}) }
-		fallsBack(read(background))
-		for read(ended).Err != cairn.ErrUnreachable {
-			// The silence began a moment after the first read did.
-		}
-
-		// The agent thaws: it answers, and the new version shows that the answer has arrived.
-		changed := rules.Changed()
-		nextFrame(conn)
-		check(binary.Write(conn, binary.LittleEndian, []uint32{0, 21}))
-		announce(conn, strings.Replace(version, "1", "2", 1))
-		<-changed
-		inFlight := start(func() cairn.Flag { return read(background) })
-		nextFrame(conn)
-		check(conn.Close())
-		fallsBack(<-inFlight)
-		reconnecting := must(listener.Accept())
-		fallsBack(read(ended))
-		rules.Finish()
-		check(reconnecting.Close())
+	rules, conn := openMock(listener, options)
+	read := func(ctx context.Context) cairn.Flag { return rules.Flag(ctx, "shop", 7, cairn.Value{Raw: 1}) }
+	fallsBack(read(background))
+	for read(ended).Err != cairn.ErrUnreachable {
+		// The silence began a moment after the first read did.
 	}
+
+	// The agent thaws: it answers, and the new version shows that the answer has arrived.
+	changed := rules.Changed()
+	awaitRequest(conn)
+	check(binary.Write(conn, binary.LittleEndian, []uint32{0, 21}))
+	announce(conn, `{"digest": "2"}`)
+	<-changed
+	inFlight := start(func() cairn.Flag { return read(background) })
+	awaitRequest(conn)
+	check(conn.Close())
+	fallsBack(<-inFlight)
+	reconnecting := must(listener.Accept())
+	fallsBack(read(ended))
+	rules.Finish()
+	check(reconnecting.Close())
 }

@@ -165,23 +165,6 @@ fn compile_all(jobs: &[Job]) -> Result<(), StageError> {
     }
 }
 
-/// Also links machine code into the cache directory that the SDK of the initial 0.1.0 build reads.
-pub(super) fn link_for_legacy_sdk(code: &Path) -> Result<(), StoreError> {
-    let Some((dir, name)) = code.parent().and_then(Path::parent).zip(code.file_name()) else {
-        return Ok(());
-    };
-    let dir = dir.join(cairn_sdk::Engine::first_key());
-    cairn_store::create_dir(&dir)?;
-    let (new, target) = (dir.join("new"), dir.join(name));
-    let _ = fs::remove_file(&new);
-    // Some container file systems do not support hard links.
-    let copied = fs::hard_link(code, &new).or_else(|_| fs::copy(code, &new).map(drop));
-    let linked = copied.and_then(|()| fs::rename(&new, &target));
-    // `rename` keeps the source if both paths were already the same file.
-    let _ = fs::remove_file(&new);
-    linked.map_err(StoreError::io("link", &target))
-}
-
 fn compile_one(engine: &wasmtime::Engine, from: &Path, to: &Path) -> Result<(), StageError> {
     let refused = |error: &dyn std::fmt::Display| StageError::Compile {
         reason: format!("{}: {error}", from.display()),
@@ -246,27 +229,6 @@ mod tests {
         let error = result.unwrap_err();
         assert!(matches!(error, StageError::Compile { .. }) && !error.is_transient(), "{error}");
         assert!(!dir.path().join("code").exists());
-    }
-
-    #[test]
-    fn legacy_sdk_finds_compiled_code() {
-        // Later Wasmtime releases write settings that the legacy SDK's engine does not know.
-        assert!(cairn_sdk::Engine::key().starts_with("wasmtime-48.0.8-"));
-        let cache = tempfile::tempdir().unwrap();
-        let own = cache.path().join(cairn_sdk::Engine::key());
-        fs::create_dir(&own).unwrap();
-        let legacy = cache.path().join("wasmtime48-x86_64-linux-1/f.cwasm");
-        assert_eq!(legacy.parent(), Some(&*cache.path().join(cairn_sdk::Engine::first_key())));
-        for code in [b"one", b"two"] {
-            // Replace the file by renaming, as the stager does.
-            fs::write(own.join("part"), code).unwrap();
-            fs::rename(own.join("part"), own.join("f.cwasm")).unwrap();
-            for _ in 0..2 {
-                link_for_legacy_sdk(&own.join("f.cwasm")).unwrap();
-                assert_eq!(fs::read(&legacy).unwrap(), code);
-            }
-        }
-        assert_eq!(fs::read_dir(legacy.parent().unwrap()).unwrap().count(), 1);
     }
 
     #[test]

@@ -434,7 +434,6 @@ impl Stager {
             let path = code_path(&self.code_dir, digest);
             std::fs::rename(temp.join(digest.to_string()), &path)
                 .map_err(StoreError::io("rename into", &path))?;
-            compile::link_for_legacy_sdk(&path)?;
         }
         Ok(())
     }

@@ -73,7 +73,7 @@ public final class EventConsumer implements AutoCloseable {
         }
 
         /**
-         * Skips older events, and reports them as a {@link Message.Gap}. Agents up to 0.5.1 refuse it.
+         * Skips older events, and reports them as a {@link Message.Gap}.
          *
          * @throws IllegalArgumentException unless the age is positive
          */
