@@ -15,9 +15,13 @@ mod reference;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use cairn_authoring::{
+    breaking, build, calendar, check, codegen, drift, eval, explain, export, fmt, import, init,
+    lsp, plan, roll, sim, test,
+};
 use cairn_cli::context::selection;
 use cairn_cli::executor::{runtime, single_threaded};
-use cairn_cli::output::{Format, Output};
+use cairn_cli::output::{self, Format, Output};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use clap::error::ErrorKind;
@@ -25,24 +29,12 @@ use clap::{
     Arg, ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
 };
 
-use crate::operating::{channels, context, pending, preview};
+use crate::operating::{
+    channels, chart, console, context, events, history, keys, kill, pending, preview, publish,
+    repair, rollback, rollout, status, token, top,
+};
 
 pub use platform::*;
-
-// The subcommands, also re-exported at their former paths.
-#[doc(hidden)]
-pub use {
-    crate::operating::{
-        chart, console, events, history, keys, kill, publish, repair, rollback, rollout, status,
-        token, top,
-    },
-    crate::{flags as node, output, signal},
-    cairn_authoring::{
-        breaking, build, calendar, check, codegen, cost, drift, eval, explain, export, fmt, import,
-        init, local, lsp, plan, roll, scope_args, sim, state_args, test, testing, version,
-    },
-    cairn_client::{channel, directive, signer},
-};
 
 const EXAMPLES: &str = "Examples:
   cairn init my-game                            # create a starter rule set

@@ -14,11 +14,9 @@ use clap::{ArgMatches, Subcommand};
 
 use super::{command, execute, needs_linux, report_parse_error};
 use crate::serving::settings::Settings;
-use crate::serving::{host_directory, setup, wait};
-
-// The subcommands, also re-exported at their former paths.
-#[doc(hidden)]
-pub use crate::serving::{agent, bridge, config, coordinator, dev, doctor};
+use crate::serving::{
+    agent, bridge, config, coordinator, dev, doctor, host_directory, setup, wait,
+};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Cmd {

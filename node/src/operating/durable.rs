@@ -15,10 +15,9 @@ const BUDGET_TIMEOUT: Duration = Duration::from_secs(1);
 
 const POLL_PERIOD: Duration = Duration::from_millis(20);
 
-/// Returns whether the coordinator has stored the agent's decisions of this kind, and warns if not. Returns
-/// `None` if the agent is too old to report it. The decision is in effect either way, so this never fails a
-/// command.
-pub(super) async fn confirm(client: &Client, kind: StateKind) -> Option<bool> {
+/// Returns whether the coordinator has stored the agent's decisions of this kind, and warns if not.
+/// The decision is in effect either way, so this never fails a command.
+pub(super) async fn confirm(client: &Client, kind: StateKind) -> bool {
     let started = Instant::now();
     let holder = client.address();
     let cause = loop {
@@ -31,9 +30,9 @@ pub(super) async fn confirm(client: &Client, kind: StateKind) -> Option<bool> {
         if client.address() != holder {
             break format!("{holder} failed before it confirmed that");
         }
-        let durability = durability?;
+        let Some(durability) = durability else { break format!("{holder} does not report that") };
         if !durability.pending.contains(&kind) {
-            return Some(true);
+            return true;
         }
         if let Some(error) = durability.error {
             break error;
@@ -49,7 +48,7 @@ pub(super) async fn confirm(client: &Client, kind: StateKind) -> Option<bool> {
          stores it; `cairn status` shows when",
         cairn_types::text::sanitize(&cause)
     ));
-    Some(false)
+    false
 }
 
 /// Warns if a newly live version is not in etcd. Waits only if the fleet exceeds its etcd budget.

@@ -111,8 +111,7 @@ fn parse_ttl(text: &str) -> Result<Duration, String> {
 /// Disables a rule and waits until all reachable nodes confirm. Without a rule, lists the kill switches.
 ///
 /// # Errors
-/// Exit code 2 for an unknown name, 4 if old agents or games keep the overrides, 5 on timeout,
-/// 7 for a conflicting concurrent change.
+/// Exit code 2 for an unknown name, 5 on timeout, 7 for a conflicting concurrent change.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let (Some(rule), Some(reason)) = (args.rule.as_ref().or(args.param.as_ref()), &args.reason)
@@ -224,8 +223,8 @@ struct Report {
     confirmed: usize,
     nodes: usize,
     took_ms: f64,
-    /// Whether the coordinator has stored the record; absent if the agent is too old to report that.
-    durable: Option<bool>,
+    /// Whether the coordinator has stored the record.
+    durable: bool,
     /// The hosts whose agents have stopped while their games ran.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     stopped: Vec<String>,
@@ -284,12 +283,6 @@ async fn wait(
                 super::wait::check_unreachable_nodes(client, &channel, absent.unwrap_or_default())
                     .await?;
             let durable = durable::confirm(client, StateKind::Kills).await;
-            if let Some(names) = progress.shortfall() {
-                let message = format!("{rule} is disabled, but not on: {}", sanitize(&names));
-                return Err(Failure::new(Exit::Rollout, message).hint(
-                    "agents and SDKs before 0.7 keep the overrides; release a version without them",
-                ));
-            }
             match format {
                 Format::Json => {
                     output::json(&Report {
@@ -354,11 +347,10 @@ fn show(kills: &[KillStatus]) -> String {
     let rows: Vec<Vec<String>> = off
         .map(|kill| {
             let nodes = format!("{}/{}", kill.confirmed, kill.nodes);
-            let mut behind = match kill.behind.is_empty() {
+            let behind = match kill.behind.is_empty() {
                 true => nodes,
                 false => format!("{nodes}, waiting for {}", kill.behind.join(", ")),
             };
-            behind.extend(kill.shortfall().map(|names| format!(", ignored by {names}")));
             vec![
                 kill.channel.clone(),
                 kill.rule.clone(),

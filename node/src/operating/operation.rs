@@ -7,7 +7,7 @@ use cairn_cli::output::{self, Format};
 use cairn_client::address::Address;
 use cairn_client::{Client, channel, directive};
 use cairn_control::command::guard::Snapshot;
-use cairn_control::command::plan::{self, NO_CONTROLLER_KEY, NO_GAME_GATES};
+use cairn_control::command::plan::{self, NO_CONTROLLER_KEY};
 use cairn_control::command::{Author, Change, Goal, breaking};
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Rollout};
@@ -220,13 +220,10 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// Warns about a rollout that no leader can advance, or that its leader may advance without the game gates.
+/// Warns about a rollout that no leader can advance.
 pub(super) fn warn_without_leader(change: Option<&Change>, status: &Status) {
     let rollout = change.and_then(|change| change.rollout.as_ref());
     if rollout.is_some_and(|rollout| !rollout.paused) && !status.coordinator.moves_releases {
         output::note(NO_CONTROLLER_KEY);
-    }
-    if rollout.is_some() && !status.coordinator.checks_games {
-        output::note(NO_GAME_GATES);
     }
 }

@@ -12,8 +12,6 @@ use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::{line, lockout};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
-use cairn_ruleset::ir::TableDef;
-use cairn_ruleset::schedule::is_monthly;
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -32,18 +30,6 @@ const ARRIVAL_POLL: Duration = Duration::from_millis(100);
 /// Maximum number of breaking changes printed.
 const SHOWN_MAX: usize = 5;
 const ALLOW_HINT: &str = "add --allow-breaking to deploy it anyway";
-/// The warning for a version that has an [extended](TableDef::is_extended) loot table.
-pub(super) const EXTENDED_LOOT: &str = "games linked with an SDK before 0.5 stay on their current \
-    version: this one has a loot table with `chance`, `unique` or a count from 0\n  hint: upgrade \
-    agents and games first";
-/// The warning for a version with a [monthly](is_monthly) timer.
-pub(super) const MONTHLY: &str = "games linked with an SDK before 0.9 keep their version, and have \
-    none on a new host: this one has `#` or `L` in a timer\n  hint: upgrade agents and games first";
-/// The warning for a version with targeting.
-pub(super) const TARGETING: &str = "games linked with an SDK before 0.6 cannot load a version with \
-    values by time or player: they keep their version, and have none on a new host. Go and Node \
-    packages before 0.6 follow it, but miss scheduled changes while their agent is down\n  \
-    hint: upgrade agents and games";
 
 /// Waits until the agent knows the members that a release of `target` affects, and returns its status. Also
 /// refreshes the generation floor of the channel, which depends on those members.
@@ -135,26 +121,6 @@ pub(super) async fn check(
             return Ok(None);
         }
     };
-    let is_extended = |contents: &Contents| contents.tables.iter().any(TableDef::is_extended);
-    if is_extended(&new) && !is_extended(&old) && breaking::may_have_sdk_before(5, status, current)
-    {
-        output::note(&format!("warning: {EXTENDED_LOOT}"));
-    }
-    if new.timers.iter().any(is_monthly) && breaking::may_have_sdk_before(9, status, current) {
-        output::note(&format!("warning: {MONTHLY}"));
-    }
-    let has_targeting = !new.targeting().is_empty();
-    let outdated = breaking::outdated_games(status, &current.channel);
-    // A download without content does not show whether the version has targeting.
-    if let Some(games) = outdated.filter(|_| has_targeting || rules_only) {
-        let caveat = if rules_only { "this version is too large to check; " } else { "" };
-        output::note(&format!("warning: {caveat}{TARGETING}; not upgraded yet: {games}"));
-    } else if has_targeting
-        && old.targeting().is_empty()
-        && breaking::may_have_sdk_before(6, status, current)
-    {
-        output::note(&format!("warning: {TARGETING}"));
-    }
     let breaks = compare::breaking_changes(&old, &new)?;
     let (old, new) = (Version::of(&baseline, old), Version::of(target, new));
     let canaries = download_canaries(downloads, current, target).await;

@@ -137,18 +137,14 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 );
             }
         }
-        None => {
-            output::note("warning: amounts are not compared: the agent is busy, or older than 0.11")
-        }
+        None => output::note("warning: amounts are not compared: the agent is busy"),
     }
     limit::hint(&over).iter().for_each(|hint| output::note(&sanitize(hint)));
     if totals.truncated {
         output::note("warning: some nodes left out the rules and items that changed least");
     }
     if inputs == 0 && preview.coverage.missing.is_empty() {
-        output::note(
-            "nodes keep inputs for 15 minutes; games that evaluate in process need the 0.5 SDK to send any",
-        );
+        output::note("nodes keep inputs for 15 minutes");
     }
     Ok(if findings.is_empty() { Exit::Ok } else { Exit::Findings })
 }

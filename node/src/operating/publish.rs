@@ -8,15 +8,12 @@ use std::time::Instant;
 use cairn_authoring::{accidents, build, local};
 use cairn_cli::flags::NodeArgs;
 use cairn_cli::output::{self, Format};
-use cairn_client::{Client, channel, directive, keys};
-use cairn_control::command::breaking;
+use cairn_client::{Client, directive, keys};
 use cairn_merkle::Digest;
 use cairn_ruleset::bundle_error::BundleError;
 use cairn_ruleset::envelope::Envelope;
 use cairn_ruleset::key::SecretKey;
-use cairn_ruleset::manifest::{FragmentKind, Manifest};
-use cairn_ruleset::meta::{BESIDE_FORMAT, EXTENDED_LOOT_FORMAT, LootTables, Segment as _, Timers};
-use cairn_ruleset::schedule::is_monthly;
+use cairn_ruleset::manifest::Manifest;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::upload::Upload;
 use cairn_trust::identity;
@@ -63,12 +60,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if !args.revision.is_empty() && args.revision != manifest.provenance.revision {
         output::note("warning: a bundle keeps its own revision; pass --revision to `cairn build`");
     }
-    let warning = compatibility_warning(&manifest, &blobs);
     let client = args.node.client()?;
     let stored = upload(&client, &manifest, blobs, &key).await?;
-    if let Some(warning) = concerning(&client, &stored.ruleset, warning).await {
-        output::note(&format!("warning: {warning}"));
-    }
     match format {
         Format::Json => output::json(&stored)?,
         Format::Table => output::line(&format!(
@@ -142,84 +135,6 @@ pub(super) fn describe_storage(Storage { etcd, disks, reason }: &Storage) -> Str
 
 type Content = (Manifest, BTreeMap<Digest, Vec<u8>>);
 
-/// Maximum number of loot tables that agents of the initial 0.1.0 build accept.
-const LEGACY_TABLES_MAX: usize = 4_096;
-
-/// A warning that concerns only agents and SDKs before release 0.`minor`.
-pub(super) struct CompatibilityWarning {
-    minor: u32,
-    text: String,
-}
-
-/// Keeps a [`compatibility_warning`] if a channel of the rule set may have such agents or SDKs, or cannot be read.
-pub(super) async fn concerning(
-    client: &Client,
-    ruleset: &str,
-    warning: Option<CompatibilityWarning>,
-) -> Option<String> {
-    let CompatibilityWarning { minor, text: warning } = warning?;
-    let Ok(status) = client.read::<Status>("/v1/status").await else { return Some(warning) };
-    let mut names = status.fleet_channels();
-    names.retain(|name| name.split_once('/').is_some_and(|(own, _)| own == ruleset));
-    for name in names {
-        let channel = channel::read(client, name).await.ok();
-        if channel.is_none_or(|channel| breaking::may_have_sdk_before(minor, &status, &channel)) {
-            return Some(warning);
-        }
-    }
-    None
-}
-
-/// Returns a warning if older agents or SDKs cannot load this version.
-pub(super) fn compatibility_warning(
-    manifest: &Manifest,
-    blobs: &BTreeMap<Digest, Vec<u8>>,
-) -> Option<CompatibilityWarning> {
-    let timers = Timers::decode(segment(manifest, blobs, FragmentKind::Timers));
-    if timers.is_ok_and(|all| all.timers.iter().any(is_monthly)) {
-        return Some(CompatibilityWarning { minor: 9, text: super::preflight::MONTHLY.to_owned() });
-    }
-    if cairn_ruleset::content::chunk::has_targeting(manifest) {
-        let text = super::preflight::TARGETING.to_owned();
-        return Some(CompatibilityWarning { minor: 6, text });
-    }
-    // Releases before 0.5 cannot be told apart.
-    segment_warning(manifest, blobs).map(|text| CompatibilityWarning { minor: 5, text })
-}
-
-fn segment<'a>(
-    manifest: &Manifest,
-    blobs: &'a BTreeMap<Digest, Vec<u8>>,
-    kind: FragmentKind,
-) -> &'a [u8] {
-    let entry = manifest.fragments.iter().find(|entry| entry.kind == kind);
-    entry.and_then(|entry| blobs.get(&entry.digest)).map_or(&[], Vec::as_slice)
-}
-
-fn segment_warning(manifest: &Manifest, blobs: &BTreeMap<Digest, Vec<u8>>) -> Option<String> {
-    let of_kind = |kind| segment(manifest, blobs, kind);
-    let loot = of_kind(FragmentKind::Loot);
-    if loot.first() == Some(&EXTENDED_LOOT_FORMAT) {
-        return Some(super::preflight::EXTENDED_LOOT.to_owned());
-    }
-    // The version uses features that the original segment and image formats cannot represent.
-    if [loot, of_kind(FragmentKind::Timers)].iter().any(|one| one.first() == Some(&BESIDE_FORMAT)) {
-        return Some(
-            "older agents reject this version, and games linked with an older SDK stay on their \
-             current one: it uses a loot table `id`, `or_better` or `until`\n  hint: update \
-             agents and games first"
-                .to_owned(),
-        );
-    }
-    let count = LootTables::decode(loot).map_or(0, |loot| loot.tables.len());
-    (count > LEGACY_TABLES_MAX).then(|| {
-        format!(
-            "older agents reject this version and stay on their current one: it has {count} loot \
-             tables, their limit is {LEGACY_TABLES_MAX}\n  hint: update agents first"
-        )
-    })
-}
-
 fn content(args: &Args) -> Result<Content, Failure> {
     let is_rules = args.source.is_dir() || cairn_sources::is_source(&args.source);
     if !is_rules && args.source.exists() {
@@ -269,42 +184,4 @@ fn read_bundle(path: &Path, version: Option<&str>) -> Result<Content, Failure> {
 
 fn invalid_bundle(error: &BundleError) -> Failure {
     Failure::new(Exit::Findings, error.to_string()).hint(error.hint())
-}
-
-#[cfg(test)]
-mod tests {
-    use cairn_ruleset::lang::Source;
-
-    use super::*;
-    use cairn_authoring::compile;
-
-    /// Returns the warning for `count` loot tables, with `extra` inserted into the first table.
-    fn warning(extra: &str, count: usize) -> Option<String> {
-        let table = |at| {
-            let extra = if at == 0 { extra } else { "" };
-            format!("loot_table \"chest_{at}\" {{\n{extra}  entry \"gold\" {{ weight = 1 }}\n}}\n")
-        };
-        let head = "ruleset \"hunt\" {\n  dialect = 1\n  context = \"hunt@1\"\n}\n".to_owned();
-        let mut sources = vec![Source { name: "hunt.rules.hcl".to_owned(), text: head }];
-        // A source file can hold only a few hundred tables.
-        for first in (0..count).step_by(500) {
-            let text = (first..count.min(first + 500)).map(table).collect();
-            sources.push(Source { name: format!("loot/{first}.rules.hcl"), text });
-        }
-        let compiled = compile::check_sources(sources);
-        let program = compiled.program.unwrap_or_else(|| panic!("{:?}", compiled.diagnostics));
-        let built = compile::bundle(&program, "1.0.0", "").unwrap();
-        compatibility_warning(&built.manifest, &built.blobs).map(|warning| warning.text)
-    }
-
-    #[test]
-    fn warns_about_versions_that_older_agents_reject() {
-        assert_eq!(warning("", LEGACY_TABLES_MAX), None);
-        let many = warning("", LEGACY_TABLES_MAX + 1).unwrap();
-        assert!(many.contains("it has 4097 loot tables, their limit is 4096"), "{many}");
-        let id = warning("  id = \"game:chest\"\n", 1).unwrap();
-        assert!(id.contains("games linked with an older SDK"), "{id}");
-        let chance = warning("  entry \"card\" { chance = 1 / 128 }\n", 1).unwrap();
-        assert!(chance.contains("an SDK before 0.5"), "{chance}");
-    }
 }

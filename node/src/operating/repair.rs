@@ -6,7 +6,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::repair::{Outcome, Repair, Repairs};
 use cairn_types::text::sanitize;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 
 const EXAMPLES: &str = "Example:
   cairn repair  # on a host that has drift";
@@ -25,10 +25,6 @@ pub struct Args {
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
     let response = client.send(Method::POST, "/v1/repair", &[], Default::default()).await?;
-    if response.status == StatusCode::NOT_FOUND {
-        let message = format!("this needs Cairn 0.7, but {} is older", client.address());
-        return Err(Failure::usage(message).hint("restart that agent, then reload its servers"));
-    }
     let repairs: Repairs = response.decode()?;
     let Some(worst) = repairs.servers.iter().map(|server| server.outcome).max() else {
         return Err(Failure::usage(format!("{} manages no files", client.address()))

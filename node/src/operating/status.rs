@@ -81,13 +81,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             output::line(&render(&status, &fleet_channels, may_summarize));
         }
     }
-    let has_any = |field: &str, flag: &str| match json[field].as_array() {
-        Some(findings) => Ok(!findings.is_empty()),
-        None => Err(Failure::usage(format!("this agent's release does not support {flag}"))
-            .hint(format!("upgrade the agent, or omit {flag}"))),
-    };
-    let has_findings = (args.check && has_any("problems", "--check")?)
-        || (args.strict && has_any("game_warnings", "--strict")?);
+    let has_any = |field: &str| json[field].as_array().is_none_or(|findings| !findings.is_empty());
+    let has_findings =
+        (args.check && has_any("problems")) || (args.strict && has_any("game_warnings"));
     Ok(if has_findings { Exit::Findings } else { Exit::Ok })
 }
 
@@ -126,7 +122,7 @@ fn render(status: &Status, fleet_channels: &[Channel], may_summarize: bool) -> S
         parts.extend(overview(status));
     }
     let (problems, warnings): (Vec<_>, Vec<_>) =
-        status.all_findings().into_iter().partition(|one| one.severity == Severity::Problem);
+        status.findings.iter().cloned().partition(|one| one.severity == Severity::Problem);
     parts.extend([findings("!", &problems), findings("warning:", &warnings)].into_iter().flatten());
     let killed = status.kills.iter().map(|kill| {
         let KillStatus { rule, channel, confirmed, nodes, actor, reason, .. } = kill;

@@ -8,14 +8,7 @@ use cairn_types::text::sanitize;
 use cairn_types::timeline::{Timeline, time_text};
 
 pub(super) async fn run(client: &Client, channel: &str, format: Format) -> Result<Exit, Failure> {
-    let read = client.read(&format!("/v1/channels/{channel}/timeline")).await;
-    let timeline: Timeline = read.map_err(|failure| match failure.exit {
-        // The channel exists, because its history has just been read.
-        Exit::Usage => {
-            failure.hint("agents before 0.11 have no timeline; ask an upgraded controller")
-        }
-        _ => failure,
-    })?;
+    let timeline: Timeline = client.read(&format!("/v1/channels/{channel}/timeline")).await?;
     match format {
         Format::Json => output::json(&timeline)?,
         Format::Table => {

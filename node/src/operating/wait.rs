@@ -17,14 +17,13 @@ use cairn_types::failure::Failure;
 use cairn_types::health::Code;
 use cairn_types::status::{MemberState, MemberStatus, Pins, Status};
 use cairn_types::text::sanitize;
-use hyper::{Method, StatusCode};
 use serde::Serialize;
 
 use super::durable;
 use super::stragglers::Stragglers;
 
 /// Minimum duration of a long poll. The agent ends it as soon as all nodes have activated the generation;
-/// partial progress and rejections are noticed when it expires. Agents before 0.6 respond at once.
+/// partial progress and rejections are noticed when it expires.
 const LONG_POLL_MIN: Duration = Duration::from_millis(200);
 /// Time that a release gets to propagate before the agent must also serve downloads for its warnings.
 const ADVICE_DELAY: Duration = Duration::from_millis(200);
@@ -324,12 +323,7 @@ impl Wait {
         let wait_ms = wait.min(remaining).min(self.timeout / 2).as_millis();
         let Goal { channel, generation, .. } = goal;
         let path = format!("/v1/status?channel={channel}&generation={generation}&wait={wait_ms}ms");
-        let response = self.client.send(Method::GET, &path, &[], Default::default()).await?;
-        // An agent before 0.6 refuses any request with `wait` while it is at its limit of streams.
-        if response.status == StatusCode::SERVICE_UNAVAILABLE {
-            return self.client.read("/v1/status").await;
-        }
-        response.decode()
+        self.client.read(&path).await
     }
 
     fn report(&self, report: &Report) -> Result<Exit, Failure> {

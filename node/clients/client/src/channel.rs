@@ -42,9 +42,8 @@ pub async fn resolve_in(
         return choose(requested, &fleet_channels(status, &channels));
     }
     let names: Vec<&str> = status.channels.iter().map(|status| status.channel.as_str()).collect();
-    // Since 0.3, a controller manages every channel of the fleet. Older releases have no durability status.
-    if let Some(name) = requested
-        .filter(|name| !names.contains(name) && status.controller && status.durability.is_some())
+    // A controller manages every channel of the fleet.
+    if let Some(name) = requested.filter(|name| !names.contains(name) && status.controller)
         && (status.fleet_channels().contains(name) || is_recorded(client, name).await?)
     {
         return Ok(name.to_owned());
@@ -202,7 +201,7 @@ pub async fn find_described(
 }
 
 /// Returns warnings about earlier rollbacks of `target`'s content. They are advisory, so failed requests are
-/// ignored: agents before 0.6, for example, report no content digests.
+/// ignored.
 pub async fn earlier_rollbacks(client: &Client, channel: &str, target: &BundleRef) -> Vec<String> {
     let all = client.read::<Channels>("/v1/channels").await;
     let channels = all.map(|all| all.channels).unwrap_or_default();

@@ -15,7 +15,7 @@ use cairn_ruleset::image::{Image, ImageError};
 use cairn_ruleset::upload::{self, Upload};
 use cairn_types::failure::Failure;
 use cairn_types::preview::{Preview, Request};
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use tokio::sync::Mutex;
 
 use crate::Client;
@@ -114,17 +114,13 @@ impl<'a> Downloads<'a> {
         let query = if self.rules_only { "&rules_only=true" } else { "" };
         if let Some((digest, known)) = known {
             let response = get(&format!("{query}&without={digest}")).await?;
-            // An agent before 0.8 refuses this, as does one that lacks the known version.
+            // An agent that lacks the known version refuses this.
             if response.status.is_success() {
                 let upload = complete(&response.body, known);
                 return upload.ok_or_else(|| unreadable(version, "it does not match its manifest"));
             }
         }
-        let mut response = get(query).await?;
-        // An agent before 0.5 does not know the parameter, and has no content to leave out.
-        if self.rules_only && response.status == StatusCode::BAD_REQUEST {
-            response = get("").await?;
-        }
+        let response = get(query).await?;
         Upload::decode(&response.success()?.body).map_err(|error| unreadable(version, error))
     }
 }
@@ -160,11 +156,10 @@ pub fn breaking_changes(old: &Contents, new: &Contents) -> Result<Vec<Break>, Fa
     Ok(breaks.collect())
 }
 
-/// Evaluates a published version on the recent inputs of a channel's games. An agent before 0.11 leaves out the
-/// `amounts`.
+/// Evaluates a published version on the recent inputs of a channel's games.
 ///
 /// # Errors
-/// As [`Client::read`]; exit code 2 for an agent before 0.5.
+/// As [`Client::read`].
 pub async fn preview(
     client: &Client,
     channel: &str,
@@ -172,26 +167,10 @@ pub async fn preview(
     timeout: Duration,
     amounts: bool,
 ) -> Result<Preview, Failure> {
-    let send = async |amounts: bool| {
-        let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
-        let body = serde_json::to_vec(&Request { digest: version.digest, timeout_ms, amounts });
-        let body = body.map_err(|error| Failure::internal(error.to_string()))?;
-        let surveys = timeout.saturating_mul(1 + u32::from(amounts));
-        let (path, client) = (
-            format!("/v1/channels/{channel}/preview"),
-            client.with_timeout(surveys.saturating_add(PREVIEW_MARGIN)),
-        );
-        let headers = [("content-type", "application/json".to_owned())];
-        client.send(Method::POST, &path, &headers, body.into()).await
-    };
-    let mut response = send(amounts).await?;
-    if amounts && response.status == StatusCode::BAD_REQUEST {
-        response = send(false).await?;
-    }
-    // The channel has been resolved, so it is the route that is missing.
-    if response.status == StatusCode::NOT_FOUND {
-        return Err(Failure::usage("this agent's release has no previews")
-            .hint("upgrade it to 0.5 or later"));
-    }
-    response.decode()
+    let timeout_ms = u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX);
+    let body = serde_json::to_string(&Request { digest: version.digest, timeout_ms, amounts });
+    let body = body.map_err(|error| Failure::internal(error.to_string()))?;
+    let surveys = timeout.saturating_mul(1 + u32::from(amounts));
+    let client = client.with_timeout(surveys.saturating_add(PREVIEW_MARGIN));
+    client.post(&format!("/v1/channels/{channel}/preview"), &[], body).await
 }

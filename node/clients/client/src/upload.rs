@@ -15,7 +15,6 @@ use cairn_merkle::Digest;
 use cairn_trust::identity::{Offer, Package, blobs_of};
 use cairn_types::deflate;
 use cairn_types::failure::Failure;
-use cairn_types::problem::Problem;
 use cairn_types::versions::{Missing, Stored};
 use hyper::body::Frame;
 use hyper::{Method, StatusCode};
@@ -60,18 +59,12 @@ pub async fn upload(
 ) -> Result<Stored, Failure> {
     let version_bytes = bundle.manifest.total_bytes();
     if version_bytes < OFFERED_BYTES_MIN {
-        let body = package(head, &bundle);
+        let body = Package { head, upload: bundle.encode().into() }.encode().into();
         return client.send(Method::PUT, PATH, &headers(), body).await?.decode();
     }
     let mut put = async |parts| put(client, parts, version_bytes, &mut report).await;
     let mut offer = Offer { head, envelope: bundle.envelope.encode().into(), included: Vec::new() };
     let mut response = put(vec![Part::Plain(offer.encode().into())]).await?;
-    if offers_unsupported(&response) {
-        let body = package(offer.head, &bundle);
-        let starts = (0..body.len()).step_by(CHUNK_BYTES);
-        let parts = starts.map(|at| Part::Plain(body.slice(at..body.len().min(at + CHUNK_BYTES))));
-        return put(parts.collect()).await?.decode();
-    }
     let refs = blobs_of(&bundle.manifest);
     let blobs: BTreeMap<Digest, Bytes> =
         bundle.blobs.into_iter().map(|(digest, bytes)| (digest, bytes.into())).collect();
@@ -95,15 +88,6 @@ pub async fn upload(
 
 fn headers() -> [(&'static str, String); 1] {
     [("content-type", "application/octet-stream".to_owned())]
-}
-
-fn package(head: BundleHead, bundle: &Upload) -> Bytes {
-    Package { head, upload: bundle.encode().into() }.encode().into()
-}
-
-/// Returns whether the offer was rejected by a controller before 0.5, which does not support the format.
-fn offers_unsupported(response: &ApiResponse) -> bool {
-    serde_json::from_slice::<Problem>(&response.body).is_ok_and(|one| one.code == "bad-bundle")
 }
 
 /// Sends one request to the first controller that answers it.

@@ -541,7 +541,6 @@ fn kill_switches(view: &View, ctx: &PageContext) -> Html {
                         }
                         "."
                     }
-                    @if let Some(names) = &kill.ignored_by { p class="refused" { "Ignored by " (names) "." } }
                     @if can_sign(ctx) {
                         a class="button" href=(format!("{}&rule={}", form_url(ctx, view, Action::Unkill), escape(&kill.rule))) {
                             "Enable " (kill.rule) "…"

@@ -12,8 +12,7 @@ const NODES_MAX: usize = 50;
 /// Returns the findings that affect the headline, most severe first, and the mere warnings.
 #[must_use]
 pub fn group(status: &Status) -> (Vec<Problem>, Vec<Problem>) {
-    let findings = status.all_findings();
-    let all = by_cause(&findings).into_iter().map(|group| problem(&group));
+    let all = by_cause(&status.findings).into_iter().map(|group| problem(&group));
     // With these warnings, players may have a bad version.
     let urgent = [Code::CanaryFailing, Code::AgentStopped].map(Code::name);
     all.partition(|one| one.severity != Severity::Warning || urgent.contains(&one.code.as_str()))

@@ -133,7 +133,6 @@ fn kill_switch(kill: &KillStatus) -> KillSwitch {
         confirmed: kill.confirmed,
         nodes: kill.nodes,
         behind: kill.behind.clone(),
-        ignored_by: kill.shortfall(),
     }
 }
 

@@ -59,11 +59,11 @@ fn responses(count: usize) -> Responses {
     let channel = Channel {
         revoked: false,
         deleted: false,
-        line: None,
+        line: vec![version("1.4.1")],
         withdrawn: None,
         rollbacks: Vec::new(),
         has_old_agents: false,
-        reads_optional_on_stall: false,
+        reads_optional_on_stall: true,
         generation_floor: 0,
         needs_approval: false,
         revoked_publishers: Default::default(),
@@ -128,6 +128,7 @@ fn start_rollout(responses: &mut Responses, state: &str, detail: &str) {
     let target =
         BundleRef { digest: digest("1.4.3"), version: "1.4.3".to_owned(), envelope_bytes: 1 };
     responses.channel.versions.insert(0, target);
+    responses.channel.line.insert(0, from.clone());
     responses.channel.generation = 8;
     responses.channel.version = Some("1.4.3".to_owned());
     responses.channel.rollout = Some(Rollout {
@@ -208,11 +209,12 @@ fn headline_reports_health_and_recommended_action() {
     let sentence = "15 of 20 nodes serve 1.4.2; 5 nodes reject the version.";
     check(&rejecting, Health::Critical, sentence, "fix it");
     let unreachable = |responses: &mut Responses| {
-        // An agent of release 0.6 has only messages.
-        responses.status.problems = vec!["no agent reaches the coordinator: refused".to_owned()];
+        let cause = "no agent reaches the coordinator: refused";
+        let finding = Finding::new(Code::CoordinatorUnreachable, cause, "start etcd");
+        responses.status.set_findings(vec![finding]);
     };
     let sentence = "Every node serves 1.4.2, but no agent reaches the coordinator: refused.";
-    check(&unreachable, Health::Warning, sentence, "troubleshooting");
+    check(&unreachable, Health::Warning, sentence, "start etcd");
     let canary =
         |responses: &mut Responses| start_rollout(responses, "holds", "2 of 2 nodes are active");
     check(&canary, Health::Progressing, "Canary: 1.4.3 on 2 of 20 nodes.", "the rollout advances");

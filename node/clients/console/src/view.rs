@@ -60,7 +60,7 @@ pub struct View {
     pub awaiting_approval: Vec<Version>,
     /// Newest generation first.
     pub history: Vec<Change>,
-    /// `None` if the agent is older than 0.11, or slow. `cairn history --timeline` has its JSON.
+    /// `None` if the agent is slow. `cairn history --timeline` has its JSON.
     #[serde(skip)]
     pub timeline: Option<cairn_types::timeline::Timeline>,
     /// Changes observed while polling, newest first.
@@ -244,7 +244,7 @@ pub struct Problem {
     pub affected: Vec<AffectedNode>,
     /// Total number of affected nodes; 0 if the problem is not about specific nodes.
     pub count: usize,
-    /// Time at which the problem was first observed; 0 if the agent is too old to say.
+    /// Time at which the problem was first observed; 0 if it is unknown.
     pub since_ms: u64,
     #[serde(rename = "todo")]
     pub remedy: String,
@@ -270,9 +270,6 @@ pub struct KillSwitch {
     pub nodes: usize,
     /// Some of the nodes that have not applied the kill switch yet.
     pub behind: Vec<String>,
-    /// The agents and games that are too old for it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ignored_by: Option<String>,
 }
 
 /// One generation in the channel's history.

@@ -86,7 +86,7 @@ impl Ledger {
         history: &[Step],
     ) -> Result<bool, Report> {
         let [Entry { version: Some(named), .. }] = &self.specs[..] else { return Ok(false) };
-        let line = current.versions.first().into_iter().chain(current.line());
+        let line = current.versions.first().into_iter().chain(&current.line);
         let mut removed = line.take_while(|one| one.version != *named).peekable();
         if !current.frozen || !is_on_line(current, named) || removed.peek().is_none() {
             return Ok(false);

@@ -161,15 +161,10 @@ fn an_abandoned_version_is_a_release_and_does_not_pass_a_freeze() {
 }
 
 #[test]
-fn a_distant_rollback_is_immediate_unless_old_agents_would_reject_that() {
+fn a_distant_rollback_is_immediate_despite_a_policy() {
     let current = Incident::after(1..=12).current();
-    for (has_old_agents, policy, is_staged) in
-        [(false, Some(strategy()), false), (true, None, false), (true, Some(strategy()), true)]
-    {
-        let current = Channel { has_old_agents, ..current.clone() };
-        let change = staged(1).change(&current, &status(""), version(1), policy, 0);
-        assert_eq!(change.unwrap().unwrap().rollout.is_some(), is_staged);
-    }
+    let change = staged(1).change(&current, &status(""), version(1), Some(strategy()), 0);
+    assert_eq!(change.unwrap().unwrap().rollout, None);
 }
 
 #[test]
@@ -438,7 +433,7 @@ fn the_command_that_approves_a_release_has_its_steps_and_gates() {
     let command = "`cairn rollout 2.0.0 --channel=h/p --steps='label=a;b,";
     assert!(report.is_stalled && report.message.contains(command), "{report:?}");
     assert!(
-        report.message.ends_with("--max-failing=5.5% --max-refused=1% --manual --reason TEXT`")
+        report.message.ends_with("--max-failing='5.5%' --max-refused='1%' --manual --reason TEXT`")
     );
     assert!(!refusal(Failure::usage("unknown key"), &current, &change, false).is_stalled);
 }

@@ -303,7 +303,7 @@ impl Ledger {
         self.specs.first()?.seen_at
     }
 
-    /// Returns `status.recentVersions`, by which a bridge of 0.7 recognizes a return.
+    /// Returns `status.recentVersions`, by which a bridge recognizes a return if the CRD has pruned the ledger.
     pub fn recent_versions(&self) -> Vec<String> {
         let named = self.specs.iter().map(|one| one.version.as_deref().unwrap_or(OVERRIDDEN));
         let mut versions: Vec<String> = named.map(str::to_owned).collect();

@@ -213,8 +213,7 @@ impl Request {
         }
         let is_signed_again = current.digest == Some(target.digest) && current.rollout.is_none();
         let immediate = Change::to(target, WRITER);
-        let is_rollback = immediate.kind(current).is_rollback()
-            && all_agents_accept(current, &immediate.target, policy.is_some());
+        let is_rollback = immediate.kind(current).is_rollback();
         if is_rollback || is_signed_again {
             // Setting `freeze` explicitly allows the change on a frozen channel.
             return Ok(Some(Change { freeze: Some(current.frozen), ..immediate }));
@@ -312,13 +311,6 @@ impl Request {
     }
 }
 
-/// Returns whether every agent accepts an immediate rollback to `target` from a bridge. Agents before
-/// 0.6 let only a recently live version skip a freeze or the steps of a policy.
-fn all_agents_accept(current: &Channel, target: &BundleRef, has_steps: bool) -> bool {
-    let must_be_recent = current.has_old_agents && (has_steps || current.frozen);
-    !must_be_recent || current.stable_versions().contains(target)
-}
-
 fn is_automated(writer: &str) -> bool {
     [WRITER, CONTROLLER].contains(&writer)
 }
@@ -356,6 +348,7 @@ mod tests {
             "actor":"helm","writer":"{writer}","reason":"{reason}","time_ms":0,"break_glass":false}}],
             "versions":[{{"digest":"{two}","version":"1.1.0","envelope_bytes":1}},
             {{"digest":"{one}","version":"1.0.0","envelope_bytes":1}}],
+            "line":[{{"digest":"{one}","version":"1.0.0","envelope_bytes":1}}],
             "quarantined":[{{"version":"0.9.0","digest":"{none}","envelope_bytes":1,"reason":"drops twice"}}]}}"#
         );
         serde_json::from_str(&text).unwrap()

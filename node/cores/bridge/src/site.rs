@@ -20,7 +20,7 @@ pub struct Site {
     /// The suffix of the actor in this cluster's staged rollouts and withdrawals.
     suffix: String,
     namespace: String,
-    /// Identifies directives without the suffix: immediate ones, and those of bridges before 0.6.
+    /// Identifies directives without the suffix: immediate ones, and those stored by bridges before 0.6.
     uids: VecDeque<String>,
 }
 

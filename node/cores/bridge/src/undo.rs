@@ -139,7 +139,7 @@ impl Return<'_> {
 
 /// Whether `version` is the desired one, or an earlier one of the channel's line that is not quarantined.
 pub(super) fn is_on_line(current: &Channel, version: &str) -> bool {
-    let mut line = current.versions.first().into_iter().chain(current.line());
+    let mut line = current.versions.first().into_iter().chain(&current.line);
     line.any(|one| one.version == version) && !is_quarantined(current, version)
 }
 

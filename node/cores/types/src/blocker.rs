@@ -11,7 +11,7 @@ pub struct Blocker {
     pub channel: Option<String>,
     pub cause: String,
     pub fix: String,
-    /// The version whose content is missing. Agents before 0.9 name it only in `cause`.
+    /// The version whose content is missing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }

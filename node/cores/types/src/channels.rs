@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use cairn_gossip::directive::{Kind, Target};
+use cairn_gossip::directive::Kind;
 pub use cairn_gossip::directive::{NO_MATCH_PLAYED, lacks_matches};
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::rollout::Slowdown;
@@ -72,10 +72,9 @@ pub struct Channel {
     /// restore.
     #[serde(default)]
     pub restored: bool,
-    /// The rollback history, latest first. Absent if this agent is older than 0.6, or a member older
-    /// than 0.2.
+    /// The rollback history: the earlier versions, latest first.
     #[serde(default)]
-    pub line: Option<Vec<BundleRef>>,
+    pub line: Vec<BundleRef>,
     /// The canary version of a rollout that was reverted without quarantine, while `chain` still shows that
     /// rollout.
     #[serde(default)]
@@ -84,11 +83,10 @@ pub struct Channel {
     /// command reported success; it distinguishes a second rollback from a retry of the first.
     #[serde(default)]
     pub rollbacks: Vec<Rollback>,
-    /// Whether some member is older than 0.6, and so lets the Kubernetes controller roll back only to an
-    /// entry of `versions`.
+    /// Always false. The API never removes a field.
     #[serde(default)]
     pub has_old_agents: bool,
-    /// Whether every member runs 0.8 or later, so that `--on-stall` can be a field that older agents skip.
+    /// Always true. A 0.11 client takes its absence for an old fleet.
     #[serde(default)]
     pub reads_optional_on_stall: bool,
 }
@@ -131,14 +129,6 @@ impl Channel {
         self.revoked || (self.generation_floor > self.generation && !self.restored)
     }
 
-    /// Returns the rollback history: the earlier versions, latest first.
-    pub fn line(&self) -> Vec<&BundleRef> {
-        match &self.line {
-            Some(history) => history.iter().collect(),
-            None => unquarantined(self.versions.iter().skip(1), &self.quarantined).collect(),
-        }
-    }
-
     /// Returns the directive that set the current version, while the chain has it.
     pub fn latest_change(&self) -> Option<&Step> {
         self.chain.iter().find(|step| step.kind != Some(Kind::Continuation))
@@ -153,14 +143,12 @@ impl Channel {
         if self.chain[..=ended].iter().any(|step| step.digest != change.digest) {
             return None;
         }
-        // Agents before 0.7 report no kinds.
-        let decode = || Kind::decide(Target::Earlier, &change.writer, &change.reason);
-        (change.kind.unwrap_or_else(decode) == Kind::AutomaticRollback).then_some(change)
+        (change.kind == Some(Kind::AutomaticRollback)).then_some(change)
     }
 
     /// Returns the default rollback target: the latest earlier version that is not quarantined.
     pub fn previous(&self) -> Option<&BundleRef> {
-        unquarantined(self.line(), &self.quarantined).next()
+        unquarantined(&self.line, &self.quarantined).next()
     }
 
     /// Reads a record that this node has verified.
@@ -171,8 +159,8 @@ impl Channel {
         let chain = record.into_iter().flat_map(|record| &record.chain);
         let mut chain = Step::list(chain)?;
         let signed = record.into_iter().flat_map(|record| &record.chain);
-        // Only the newest rollout can be running. The initial 0.1.0 CLI picks its rollback target from this
-        // list, which therefore must not name a version whose rollout never completed.
+        // Only the newest rollout can be running. The entry of an ended one names its baseline, so that
+        // the chain has no version whose rollout never completed.
         for (step, signed) in chain.iter_mut().zip(signed).skip(1) {
             let directive = Directive::decode(&signed.body).ok();
             if let Some(rollout) = directive.and_then(|directive| directive.rollout) {
@@ -214,11 +202,11 @@ impl Channel {
             needs_approval: false,
             revoked_publishers: BTreeMap::new(),
             revoked: false,
-            line: Some(rollback_history),
+            line: rollback_history,
             withdrawn,
             rollbacks: Vec::new(),
             has_old_agents: false,
-            reads_optional_on_stall: false,
+            reads_optional_on_stall: true,
             deleted: directive.is_some_and(|directive| directive.deleted),
             generation_floor: generation,
             restored: false,
@@ -363,7 +351,7 @@ impl Rollout {
 pub struct Step {
     /// Position in the history.
     pub generation: u64,
-    /// Absent if the node lacks the preceding generation, or is older than 0.7.
+    /// Absent if the node lacks the preceding generation.
     #[serde(default)]
     pub kind: Option<Kind>,
     /// Digest of the directive, by which its successor refers to it.

@@ -98,6 +98,8 @@ codes! {
         AwaitsMembers = "awaits_members",
         ReloadPending = "reload_pending",
         GamesPinned = "games_pinned",
+        SdkTooOld = "sdk_too_old",
+        GameInterprets = "game_interprets",
         ChannelNotServed = "channel_not_served",
         OverrideMissed = "override_missed",
         ReportUnreadable = "report_unreadable",
@@ -117,9 +119,6 @@ codes! {
         ControllerLockedOut = "controller_locked_out",
     }
 }
-
-/// The code of what an agent before 0.7 reports, which is only a sentence.
-const UNCODED: &str = "other";
 
 /// Something that needs attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -157,12 +156,6 @@ impl Finding {
     /// Returns a finding whose message ends with its next step.
     pub fn with_fix(code: Code, cause: &str, fix: &str) -> Finding {
         Finding::new(code, format!("{cause}; {fix}"), fix)
-    }
-
-    /// Returns the finding for a sentence of an agent before 0.7.
-    pub(crate) fn uncoded(severity: Severity, message: &str) -> Finding {
-        let finding = Finding::new(Code::NoLeader, message, "see docs/troubleshooting.md");
-        Finding { code: UNCODED.to_owned(), severity, ..finding }
     }
 
     #[must_use]
@@ -213,10 +206,8 @@ impl Refusal {
 pub fn by_cause(findings: &[Finding]) -> Vec<Vec<&Finding>> {
     let mut groups: Vec<Vec<&Finding>> = Vec::new();
     for finding in findings {
-        let is_alike = |other: &Finding| {
-            finding.code != UNCODED
-                && (&other.code, &other.channel) == (&finding.code, &finding.channel)
-        };
+        let is_alike =
+            |other: &Finding| (&other.code, &other.channel) == (&finding.code, &finding.channel);
         match groups.iter_mut().find(|group| is_alike(group[0])) {
             Some(group) => group.push(finding),
             None => groups.push(vec![finding]),

@@ -98,14 +98,13 @@ pub struct KillStatus {
     pub behind: Vec<String>,
     /// Digests of the signed records, which a key revocation can list to keep them valid.
     pub signed: Vec<Digest>,
-    /// The kill switch records that the next one supersedes; absent if the agent is too old to report them.
+    /// The kill switch records that the next one supersedes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<Seen>,
     /// The rules in the fragment when it was disabled. They stay disabled when they move to another fragment.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rules: Vec<String>,
-    /// For a parameter: some agents and games that are too old to disable its overrides. Absent if the
-    /// responding agent is one of them.
+    /// Empty for a parameter, and otherwise absent. A 0.11 client takes a parameter without it for an old agent's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ignored_by: Option<Vec<String>>,
 }
@@ -114,15 +113,6 @@ impl KillStatus {
     /// Returns the parameter whose overrides the record concerns, if it does.
     pub fn param(&self) -> Option<&str> {
         self.rule.strip_prefix(KILL_PREFIX)
-    }
-
-    /// Names the agents and games on which this kill switch has no effect, if there are any.
-    pub fn shortfall(&self) -> Option<String> {
-        self.param().filter(|_| self.off)?;
-        match &self.ignored_by {
-            None => Some("the agent that answered, and any other before 0.7".to_owned()),
-            Some(names) => (!names.is_empty()).then(|| names.join(", ")),
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 //! text forms of durations and sizes.
 //!
 //! Each body is defined once. The server serialises the same type that the command line, the console
-//! and the Kubernetes controller deserialise, so a field that an older agent omits needs a default.
+//! and the Kubernetes controller deserialise, so a field that the previous release omits needs a default.
 //!
 //! | modules | contents |
 //! |---|---|

@@ -26,7 +26,7 @@ pub struct Request {
     pub digest: Digest,
     /// Timeout for the nodes' responses.
     pub timeout_ms: u32,
-    /// Whether a second survey compares the amounts. Releases before 0.11 refuse the field.
+    /// Whether a second survey compares the amounts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub amounts: bool,
 }

@@ -19,7 +19,7 @@ pub struct Problem {
     pub code: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
-    /// Whether a second operator could make the refused change. Agents before 0.9 say so only in `detail`.
+    /// Whether a second operator could make the refused change.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_approval: bool,
     /// Set only if a change failed before anything was written, for a cause that another controller may not have.

@@ -16,7 +16,7 @@ pub enum Phase {
     Synchronizing,
     /// The node expects other nodes, and none has answered.
     Alone,
-    /// Start-up has ended. Also stands for agents before 0.7, and for the phases of later releases.
+    /// Start-up has ended. Also stands for the phases of later releases.
     #[default]
     #[serde(other)]
     Complete,

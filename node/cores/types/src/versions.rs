@@ -48,7 +48,7 @@ pub struct Stored {
     pub already: bool,
     /// The node that stored the bundle.
     pub node: String,
-    /// The storage locations; absent if the agent is too old to report them.
+    /// The storage locations.
     pub storage: Option<Storage>,
 }
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use cairn_cli::executor::runtime;
 use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
+use cairn_client::Client;
 use cairn_client::keys::to_failure;
-use cairn_client::{Client, channel};
 use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
 use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
@@ -228,26 +228,7 @@ async fn live_digests(
 
 /// The record of every channel of the cluster.
 async fn all_channels(client: &Client) -> Result<Vec<Channel>, Failure> {
-    match client.read::<Channels>("/v1/channels?deleted=true").await {
-        Err(failure) if failure.exit == Exit::Usage => {}
-        listed => return listed.map(|listed| listed.channels),
-    }
-    // An agent before 0.2 shows only the channels that it serves.
-    let status: Status = client.read("/v1/status").await?;
-    let is_served = |name: &String| status.channels.iter().any(|own| own.channel == *name);
-    let mut others = status.members.iter().flat_map(|member| &member.channels);
-    if let Some(other) = others.find(|other| !is_served(&other.channel)) {
-        return Err(Failure::usage(format!(
-            "this agent cannot show what is live on {}",
-            other.channel
-        ))
-        .hint("point --addr at an agent of release 0.2 or later"));
-    }
-    let mut channels = Vec::new();
-    for served in &status.channels {
-        channels.push(channel::read(client, &served.channel).await?);
-    }
-    Ok(channels)
+    Ok(client.read::<Channels>("/v1/channels?deleted=true").await?.channels)
 }
 
 /// Looks up an active or revoked key by name or ID.

@@ -13,7 +13,7 @@ use cairn_ruleset::trust::{Keyring, SignedKeyList, Succession, succession};
 use cairn_trust::directory::Change;
 use cairn_types::status::Status;
 use cairn_types::text::sanitize;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use serde::Serialize;
 
 use super::{Exit, Failure, Format};
@@ -95,12 +95,6 @@ pub(super) fn run(args: &PullArgs, format: Format) -> Result<Exit, Failure> {
 
 async fn fetch(client: &Client, own: &Keyring) -> Result<Keyring, Failure> {
     let response = client.send(Method::GET, "/v1/keys", &[], Bytes::new()).await?;
-    if response.status == StatusCode::METHOD_NOT_ALLOWED {
-        let message = format!("this needs Cairn 0.7, but {} is older", client.address());
-        return Err(
-            Failure::usage(message).hint("copy keys.list from that agent's state directory")
-        );
-    }
     if client.read::<Status>("/v1/status").await?.may_lack_records() {
         output::note(
             "warning: this agent has not heard from its fleet, which may have a newer list",

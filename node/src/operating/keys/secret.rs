@@ -142,7 +142,7 @@ fn fleet_status(args: &SecretArgs, secrets: &ClusterSecrets) -> Result<Status, F
     let client = args.node.admin_client(&args.dir)?;
     let status: Status = runtime()?.block_on(client.read("/v1/status"))?;
     if status.secrets.is_empty() {
-        return Err(Failure::usage("the agent has no cluster.key, or is older than 0.6"));
+        return Err(Failure::usage("the agent has no cluster.key"));
     }
     // The agent may belong to another fleet, such as that of `cairn dev`.
     let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;

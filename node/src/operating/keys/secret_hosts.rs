@@ -54,7 +54,7 @@ impl Hosts {
         let names = self.names.get(&state)?;
         let text = match state {
             State::Missing => "is missing",
-            State::Unknown => "is unknown (down, older than 0.6 or without cluster.key)",
+            State::Unknown => "is unknown (down or without cluster.key)",
             State::Accepted => "is accepted but not yet presented",
             State::Presented => "is presented",
             State::Complete => "is the only secret",
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn older_and_down_hosts_are_unknown() {
+    fn keyless_and_down_hosts_are_unknown() {
         let member = |name: &str, alive, secrets: &str| MemberStatus {
             name: Some(name.to_owned()),
             alive,
@@ -94,14 +94,14 @@ mod tests {
             member("a", true, "old"),
             member("b", true, "old new"),
             member("c", true, "new old"),
-            member("older", true, ""),
+            member("keyless", true, ""),
             member("down", false, "new"),
         ];
         let status =
             Status { name: "d".into(), secrets: vec!["new".into()], members, ..Status::default() };
         let expected = serde_json::json!({
             "secret": "new", "missing": ["a"], "accepted": ["b"], "presented": ["c"],
-            "complete": ["d"], "unknown": ["down", "older"],
+            "complete": ["d"], "unknown": ["down", "keyless"],
         });
         assert_eq!(serde_json::to_value(Hosts::of(&status, "new")).unwrap(), expected);
     }

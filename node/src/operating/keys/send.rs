@@ -46,8 +46,8 @@ pub(super) struct SendArgs {
 struct Report {
     #[serde(flatten)]
     response: KeysResponse,
-    /// Whether the coordinator has the list; absent if the agent is too old to report that.
-    durable: Option<bool>,
+    /// Whether the coordinator has the list.
+    durable: bool,
 }
 
 pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
@@ -57,9 +57,6 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let client = args.node.admin_client(&args.dir)?;
     let Report { response, durable } = runtime()?.block_on(async {
         let has_rules = !keyring.approvals().rules.is_empty();
-        if has_rules {
-            check_agent(&client).await?;
-        }
         let kills = client.read::<Kills>("/v1/kills").await.ok();
         let before = client.read::<Status>("/v1/status").await.map(|status| status.keys.approval);
         let path = if args.discard { "/v1/keys?discard=true" } else { "/v1/keys" };
@@ -102,16 +99,6 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         Format::Table => output::line(&format!("key list {serial} {outcome}")),
     }
     Ok(Exit::Ok)
-}
-
-/// Keeps an approval rule from an agent before 0.6, which would install it without checking the members.
-async fn check_agent(client: &Client) -> Result<(), Failure> {
-    // That field was added in 0.6.
-    if client.read::<serde_json::Value>("/v1/status").await?.get("secrets").is_some() {
-        return Ok(());
-    }
-    let message = format!("an approval rule needs Cairn 0.6, but {} is older", client.address());
-    Err(Failure::new(Exit::Findings, message).hint("upgrade every agent first"))
 }
 
 /// Warns about the records and kill switches that the new list no longer authorizes. The list is already in

@@ -19,7 +19,7 @@ const SHOWN_MAX: usize = 5;
 /// Returns the checks, and the findings that are only warnings.
 pub(super) fn run(status: &Status, records: &[Channel]) -> (Vec<Check>, Vec<Finding>) {
     let (problems, warnings): (Vec<_>, Vec<_>) =
-        status.all_findings().into_iter().partition(|one| one.severity == Severity::Problem);
+        status.findings.iter().cloned().partition(|one| one.severity == Severity::Problem);
     let mut found: Vec<Check> =
         by_cause(&problems).iter().flat_map(|group| list(check_name(group[0]), group)).collect();
     // Scripts look for this blocker under either check.
@@ -220,9 +220,6 @@ mod tests {
         );
         status.members[0].clock_ahead_ms = Some(-7_500);
         assert!(format!("{:?}", findings(&status)).contains("8 s ahead of the peers'"));
-        // An agent of release 0.6.
-        status.problems = vec!["game-2 DOWN for 3.0 s".to_owned()];
-        assert_eq!(findings(&status)[1].check, "fleet");
     }
 
     #[test]

@@ -158,7 +158,7 @@ pub async fn find(
     let (New::Local(Version { digest, .. }) | New::Published(BundleRef { digest, .. })) = new;
     let (mut found, served) = (Found::default(), served::versions(current));
     if served.first().is_none_or(|baseline| baseline.version.digest == *digest)
-        || current.line().iter().any(|one| one.digest == *digest)
+        || current.line.iter().any(|one| one.digest == *digest)
         || current.quarantined.iter().any(|one| one.digest == *digest)
     {
         return found;
@@ -214,7 +214,7 @@ async fn search(
 ) -> Result<(Vec<Revert>, Option<String>), Failure> {
     let served: Vec<_> = served::versions(current).iter().rev().map(|one| one.version).collect();
     let mut versions = served.clone();
-    versions.extend(current.line().into_iter().filter(|one| !served.contains(one)));
+    versions.extend(current.line.iter().filter(|one| !served.contains(one)));
     if versions.len() == 1 && current.quarantined.is_empty() {
         return Ok((Vec::new(), None));
     }

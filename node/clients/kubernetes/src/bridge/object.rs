@@ -101,7 +101,7 @@ struct Override {
 pub(super) struct Status {
     /// The generation that this status describes.
     pub(super) observed_generation: Option<i64>,
-    /// The object's uid once that generation is handled. Bridges before 0.4 read it the same way.
+    /// The object's uid once that generation is handled.
     pub(super) observed_uid: Option<String>,
     pub(super) desired: Option<String>,
     /// An outdated CRD prunes it.

@@ -257,7 +257,7 @@ impl Reconciliation {
         desired: &str,
     ) -> Result<(BundleRef, Option<String>), Report> {
         if let Some(known) =
-            current.versions.iter().chain(current.line()).find(|known| known.version == desired)
+            current.versions.iter().chain(&current.line).find(|known| known.version == desired)
         {
             return Ok((known.clone(), None));
         }

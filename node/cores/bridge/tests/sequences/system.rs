@@ -100,13 +100,13 @@ impl System {
 
     /// Returns whether `version` is fully rolled out, or a rollback can return to it.
     pub(crate) fn is_on_line(&self, version: u8) -> bool {
-        let is_earlier = self.current.line().iter().any(|one| one.digest.0[0] == version);
+        let is_earlier = self.current.line.iter().any(|one| one.digest.0[0] == version);
         self.is_ready(version) || is_earlier && !self.is_quarantined(version)
     }
 
     /// Returns the versions that a rollback to `version` removes.
     pub(crate) fn after(&self, version: u8) -> impl Iterator<Item = u8> {
-        let line = self.current.line().into_iter().map(|one| one.digest.0[0]);
+        let line = self.current.line.iter().map(|one| one.digest.0[0]);
         [self.desired()].into_iter().chain(line).take_while(move |one| *one != version)
     }
 

@@ -89,27 +89,6 @@ pub fn refusal(
     Some(sanitize(&text).into_owned())
 }
 
-/// Lists the channel's games that use SDK 0.5, if any. Earlier SDKs do not identify themselves.
-pub fn outdated_games(status: &Status, channel: &str) -> Option<String> {
-    let games = usage_by_node(status, channel).flat_map(|(node, usage)| {
-        let outdated = usage.games.iter().filter(|one| one.sdk.contains(" 0.5."));
-        outdated.map(move |one| format!("{} ({}) on {node}", one.program, one.sdk))
-    });
-    let games: Vec<String> = games.collect();
-    (!games.is_empty()).then(|| sanitize(&name_list(&games)).into_owned())
-}
-
-/// Whether a channel shows signs of a game with an SDK before 0.`minor`: one that says so, one that does not
-/// identify itself, as before 0.5, or old agents, which may not report their games.
-pub fn may_have_sdk_before(minor: u32, status: &Status, channel: &Channel) -> bool {
-    // The SDK is empty for the games that exceed a node's list.
-    let is_old = |sdk: &str| {
-        matches!(sdk, "unknown" | "") || (0..minor).any(|old| sdk.contains(&format!(" 0.{old}.")))
-    };
-    let mut games = usage_by_node(status, &channel.channel).flat_map(|(_, usage)| &usage.games);
-    channel.has_old_agents || games.any(|one| is_old(&one.sdk))
-}
-
 /// Returns the name and the games of each node that has any on a channel. A node that has just gone down
 /// counts, because its games keep running.
 fn usage_by_node<'a>(
@@ -145,26 +124,9 @@ mod tests {
         Channel {
             digest: Some(version(2).digest),
             versions: vec![version(2), version(1)],
-            line: None,
+            line: vec![version(1)],
             ..empty
         }
-    }
-
-    #[test]
-    fn old_sdks_are_suspected_only_on_evidence() {
-        let suspected = |name: &str, sdk: &str| {
-            let game = Games { program: "game".into(), sdk: sdk.into(), stuck_on: None, count: 1 };
-            let usage = Usage { channel: name.into(), triggers: Vec::new(), games: vec![game] };
-            let status = Status { usage: vec![usage], ..Status::default() };
-            [5, 6].map(|minor| may_have_sdk_before(minor, &status, &channel()))
-        };
-        assert_eq!(suspected("hunt/prod", "unknown"), [true, true]);
-        assert_eq!(suspected("hunt/prod", "go 0.5.1"), [false, true]);
-        assert_eq!(suspected("hunt/prod", "go 0.6.0"), [false, false]);
-        assert_eq!(suspected("hunt/prod", "go 0.10.0"), [false, false]);
-        assert_eq!(suspected("hunt/staging", "go 0.5.1"), [false, false]);
-        let mixed = Channel { has_old_agents: true, ..channel() };
-        assert!(may_have_sdk_before(6, &Status::default(), &mixed));
     }
 
     fn refused(current: &Channel, target: u8, channel: &str, used: &str) -> Option<String> {
@@ -228,7 +190,7 @@ mod tests {
 
     #[test]
     fn an_abandoned_version_is_guarded() {
-        let current = Channel { line: Some(Vec::new()), ..channel() };
+        let current = Channel { line: Vec::new(), ..channel() };
         assert!(refused(&current, 1, "hunt/prod", "kill").is_some());
     }
 

@@ -3,7 +3,7 @@
 use cairn_gossip::directive::{
     EXTENDED_FORMAT, Intent, Kind, Lineage, PRIOR_MAX, prior_versions, unquarantine,
 };
-use cairn_gossip::policy::{BRIDGED_MAX, Policy};
+use cairn_gossip::policy::BRIDGED_MAX;
 use cairn_gossip::rollout::PLAN_SPAN;
 use cairn_gossip::{BundleRef, DelegationProof, Directive, Quarantined, Rollout};
 use cairn_types::channels::Channel;
@@ -91,11 +91,8 @@ impl Change {
         let starts_chain = current.revoked || current.deleted || deleted;
         let skipped =
             if delegation.is_none() && self.outranks_others(current) { PLAN_SPAN } else { 0 };
-        // Older agents compare a rollout's limits with those of the bridge's policy.
-        let policy = delegation.as_ref().and_then(|proof| Policy::decode(&proof.policy.body).ok());
-        let is_on_stall_optional = current.reads_optional_on_stall
-            && policy.is_none_or(|policy| policy.strategy.is_none())
-            && self.rollout.as_ref().is_some_and(|rollout| rollout.limits.rolls_back_on_stall);
+        let is_on_stall_optional =
+            self.rollout.as_ref().is_some_and(|rollout| rollout.limits.rolls_back_on_stall);
         let mut directive = Directive {
             format: 0,
             channel: current.channel.clone(),
@@ -126,19 +123,17 @@ impl Change {
         };
         if !deleted {
             let line = line::after_change(current, &self.target.digest, is_rollback);
-            // Rollback candidates first, so that older releases pick the same rollback target.
+            // Rollback candidates first, so that `prior` usually implies the line.
             directive.prior.sort_by_key(|version| !line.contains(version));
-            if current.line.is_some() {
-                let line = (line != directive.line()).then_some(line);
-                let is_release = kind == Kind::Release;
-                directive.lineage = Lineage {
-                    line,
-                    expects_receipt: self.writer == ROLLBACK,
-                    unreported: if is_release { Vec::new() } else { receipt::unreported(current) },
-                    revision: self.revision.clone().filter(|text| is_release && !text.is_empty()),
-                    spared: None,
-                };
-            }
+            let line = (line != directive.line()).then_some(line);
+            let is_release = kind == Kind::Release;
+            directive.lineage = Lineage {
+                line,
+                expects_receipt: self.writer == ROLLBACK,
+                unreported: if is_release { Vec::new() } else { receipt::unreported(current) },
+                revision: self.revision.clone().filter(|text| is_release && !text.is_empty()),
+                spared: None,
+            };
         }
         let is_extended =
             directive.delegation.is_some() && !fits_delegated_format(&directive, current);
@@ -208,7 +203,7 @@ fn drop_oldest(directive: &mut Directive) -> bool {
     long.and_then(Vec::pop).is_some() || directive.quarantined.pop().is_some()
 }
 
-/// Returns whether nodes accept a bridge's directive in format 3, which agents before 0.2 can read too.
+/// Returns whether nodes accept a bridge's directive in format 3.
 fn fits_delegated_format(directive: &Directive, current: &Channel) -> bool {
     let by_bridges =
         current.chain.iter().take_while(|step| step.policy.is_some() && step.plan.is_none());
@@ -235,8 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn initial_cli_finds_rollback_target_after_staged_rollout() {
-        // The initial 0.1.0 CLI picks the newest other version in the chain, and ignores steps.
+    fn the_chain_omits_versions_whose_rollout_never_completed() {
         let before = |current: &Channel| {
             let live = current.chain.first()?.digest;
             Some(current.chain.iter().find(|step| step.digest != live)?.version.clone())

@@ -37,7 +37,7 @@ impl History {
     }
 
     pub fn line(&self) -> Vec<u8> {
-        self.current().line().iter().map(|version| version.digest.0[0]).collect()
+        self.current().line.iter().map(|version| version.digest.0[0]).collect()
     }
 
     pub fn apply(&mut self, change: &Change) -> Result<(), Failure> {

@@ -337,8 +337,9 @@ mod tests {
         let current = rolling("2", 7, 2);
         assert!(is_running(&current, "2").unwrap());
         let ended_with = |versions: &[&str]| {
-            let mut ended = Channel { line: None, ..live(versions[0]) };
+            let mut ended = live(versions[0]);
             ended.versions = versions.iter().copied().map(version).collect();
+            ended.line = ended.versions[1..].to_vec();
             ended.chain.extend(live("1").chain);
             ended.chain[0].writer = CONTROLLER.to_owned();
             ended.chain[1].step = Some("step 3 of 3 (100%)".to_owned());

@@ -26,7 +26,7 @@ pub fn place(current: &Channel, target: &Digest) -> Target {
 fn full_line(current: &Channel) -> impl Iterator<Item = &BundleRef> {
     let head = current.rollout.as_ref().map(|rollout| &rollout.from).or(current.versions.first());
     let digest = head.map(|head| head.digest);
-    head.into_iter().chain(current.line().into_iter().filter(move |one| Some(one.digest) != digest))
+    head.into_iter().chain(current.line.iter().filter(move |one| Some(one.digest) != digest))
 }
 
 /// Returns the rollback history after a change to `target`.
@@ -36,7 +36,7 @@ pub(super) fn after_change(
     is_rollback: bool,
 ) -> Vec<BundleRef> {
     if current.digest == Some(*target) {
-        return current.line().into_iter().cloned().collect();
+        return current.line.clone();
     }
     let kept = full_line(current).skip_while(|version| is_rollback && version.digest != *target);
     kept.filter(|version| version.digest != *target).take(LINE_MAX).cloned().collect()

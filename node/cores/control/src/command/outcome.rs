@@ -530,12 +530,9 @@ mod tests {
     fn a_controller_without_a_channel_is_not_waited_for() {
         let members =
             vec![MemberStatus { name: Some("c".into()), alive: true, ..MemberStatus::default() }];
-        let mut status = Status { controller: true, members, ..Status::default() };
+        let status = Status { controller: true, members, ..Status::default() };
         assert!(goal(false).tally(&status).pending().is_empty());
         assert!(!goal(true).tally(&status).pending().is_empty(), "a step needs a canary");
-        status.add_placeholders();
-        assert!(!status.members[0].channels.is_empty() && status.fleet_channels().is_empty());
-        assert!(goal(false).tally(&status).pending().is_empty());
         assert!(!goal(false).tally(&Status { joining: true, ..status }).pending().is_empty());
     }
 
@@ -554,7 +551,7 @@ mod tests {
             (vec![host(false)], absent.clone(), None),
             (vec![MemberStatus { has_games: false, ..host(true) }], absent.clone(), None),
             (vec![], absent, None),
-            // The agent is still joining, or is too old to name the hosts.
+            // The agent is still joining.
             (vec![host(true)], None, None),
         ] {
             let status = Status { members, absent, ..Status::default() };

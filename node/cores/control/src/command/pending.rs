@@ -31,7 +31,7 @@ impl Record {
             Some(live) if live.digest == digest => "live",
             _ if channel.digest == Some(digest) => "rolling out",
             _ if channel.withdrawn.iter().any(|one| one.digest == digest) => "withdrawn",
-            _ if channel.versions.iter().chain(channel.line()).any(|one| one.digest == digest) => {
+            _ if channel.versions.iter().chain(&channel.line).any(|one| one.digest == digest) => {
                 "was live"
             }
             _ => return None,

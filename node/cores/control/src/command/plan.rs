@@ -23,9 +23,6 @@ const DEFAULT_STEPS: [Step; 4] = [
 pub const NO_CONTROLLER_KEY: &str = "warning: no live agent has a valid controller.key, so the rollout will \
     neither advance nor roll back automatically; copy the key to the controllers, or use \
     `cairn rollout promote` and `abort`";
-/// The warning for a rollout in a fleet with older controllers.
-pub const NO_GAME_GATES: &str = "warning: a controller runs a release before 0.6; while it is the \
-    leader, crashed games, hung games and health probes do not stop this rollout";
 /// Maximum number of hashes computed to choose the canaries: about 0.1 s.
 const HASHES_MAX: usize = 1_000_000;
 
@@ -122,9 +119,6 @@ pub fn rollout(
             Failure::usage(message).hint("give fewer steps; the last one, 100%, counts too")
         );
     }
-    if limits.limits_requests() {
-        check_controllers(status)?;
-    }
     steps.iter().try_for_each(|step| check_step(step, &candidates, &current.channel))?;
     let nodes: Vec<NodeId> = candidates.iter().filter_map(|one| one.node.parse().ok()).collect();
     // Salts stay below 2^53, which JSON can carry.
@@ -150,20 +144,6 @@ fn candidates<'a>(status: &'a Status, channel: &str) -> Vec<Candidate<'a>> {
         labels: member.labels.as_deref(),
     });
     own.into_iter().chain(others).collect()
-}
-
-/// Checks that no leader would skip the limits on requests. Other agents need not know them.
-fn check_controllers(status: &Status) -> Result<(), Failure> {
-    let own = [status.name.clone()];
-    let older = status.coordinator.controllers_before_0_11.as_deref().unwrap_or(&own);
-    if older.is_empty() {
-        return Ok(());
-    }
-    let message = format!(
-        "--max-slowdown and --min-requests need Cairn 0.11 on every controller; not upgraded yet: {}",
-        cairn_types::text::name_list(older)
-    );
-    Err(Failure::usage(message).hint("upgrade them, or roll out without these limits"))
 }
 
 fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Result<(), Failure> {

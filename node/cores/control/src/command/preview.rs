@@ -33,7 +33,7 @@ impl Thresholds {
         let compared = preview.amounts.as_ref().map_or(0, |amounts| amounts.coverage.answered);
         if self.needs_amounts && answered >= missing && 2 * compared < answered + missing {
             found.push(format!(
-                "too few nodes compared the amounts, which needs release 0.11: {compared} of {}",
+                "too few nodes compared the amounts: {compared} of {}",
                 answered + missing
             ));
         }

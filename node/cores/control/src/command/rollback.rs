@@ -89,7 +89,7 @@ fn is_releasing(current: &Channel) -> bool {
 /// rollback must not try to complete it, even if `rollback --to` started it.
 fn baseline_under_approval(current: &Channel) -> Option<&BundleRef> {
     let baseline = &current.rollout.as_ref()?.from;
-    (current.needs_approval && current.line().contains(&baseline)).then_some(baseline)
+    (current.needs_approval && current.line.contains(baseline)).then_some(baseline)
 }
 
 /// Returns the target of `cairn rollback`. It is the live version if the rollback has already happened.

@@ -28,12 +28,6 @@ impl Requests {
         self.finished.saturating_add(self.failed)
     }
 
-    /// Returns the share of those that have failed; 0 without any.
-    #[must_use]
-    pub fn failed_share(self) -> f64 {
-        self.failed as f64 / self.ended().max(1) as f64
-    }
-
     #[must_use]
     pub fn since(self, earlier: Requests) -> Requests {
         self.combine(earlier, u64::saturating_sub)
@@ -71,7 +65,7 @@ pub struct RequestRecord {
     pub watched: u64,
     /// Those of them whose client left before any response. They also count as finished.
     pub abandoned: u64,
-    /// The finished or failed requests of SDKs and agents before 0.11, which report no durations.
+    /// The finished or failed requests that were reported without a duration.
     pub untimed: u64,
     /// Those of the others that were not long-lived.
     pub durations: Durations,

@@ -18,18 +18,4 @@ impl Status {
         });
         self.findings = findings;
     }
-
-    /// Returns the findings, also those of an agent before 0.7, which reports only their messages.
-    pub fn all_findings(&self) -> Vec<Finding> {
-        if !self.findings.is_empty() {
-            return self.findings.clone();
-        }
-        let lists =
-            Severity::ALL.into_iter().zip([&self.problems, &self.game_warnings, &self.warnings]);
-        lists
-            .flat_map(|(severity, all)| {
-                all.iter().map(move |text| Finding::uncoded(severity, text))
-            })
-            .collect()
-    }
 }

@@ -21,7 +21,7 @@ pub struct Status {
     pub name: String,
     /// The zone of the node's games, if set.
     pub zone: Option<String>,
-    /// The node's labels; absent if the agent is too old to report them.
+    /// The node's labels.
     pub labels: Option<Vec<String>>,
     /// Whether games read from this node. A node without games is never a canary.
     #[serde(default = "yes")]
@@ -45,7 +45,7 @@ pub struct Status {
     /// Whether `joining` is set only because former members have not reconnected.
     #[serde(default)]
     pub awaits_members: bool,
-    /// While `awaits_members` is set, the names of the absent hosts by channel. Agents before 0.10 do not report it.
+    /// While `awaits_members` is set, the names of the absent hosts by channel.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub absent: Option<std::collections::BTreeMap<String, Vec<String>>>,
     /// Whether this controller has just started, and is still storing the records that it read from its coordinator.
@@ -72,7 +72,7 @@ pub struct Status {
     /// Delivered events per stream, `origin-incarnation` → highest contiguous sequence.
     #[serde(default)]
     pub vector: std::collections::BTreeMap<String, u64>,
-    /// Everything that needs attention, most severe first. Read it through [`Status::all_findings`].
+    /// Everything that needs attention, most severe first.
     #[serde(default)]
     pub findings: Vec<Finding>,
     /// The messages of the findings that fail `status --check`; empty if healthy.
@@ -127,12 +127,12 @@ pub struct Status {
     pub kills: Vec<KillStatus>,
     /// This node's view of the coordinator.
     pub coordinator: CoordinatorStatus,
-    /// The coordinator's stored state; absent if the agent is too old to report it.
+    /// The coordinator's stored state.
     pub durability: Option<Durability>,
     /// The keys that this node trusts.
     #[serde(default)]
     pub keys: KeysStatus,
-    /// The names of the cluster secrets in effect, the presented one first. Empty before release 0.6.
+    /// The names of the cluster secrets in effect, the presented one first.
     #[serde(default)]
     pub secrets: Vec<String>,
     /// Events delivered here since the start of this process.
@@ -147,7 +147,7 @@ pub struct Status {
     /// Maximum size of the event log; beyond it, the oldest events are evicted.
     #[serde(default)]
     pub log_bytes_max: u64,
-    /// Details of the event log; all zero if the agent is too old to report it.
+    /// Details of the event log.
     #[serde(default)]
     pub log: LogStatus,
     /// Milliseconds since this process started the agent.
@@ -158,8 +158,7 @@ pub struct Status {
 /// Maximum number of controllers that a message names.
 const CONTROLLERS_SHOWN_MAX: usize = 5;
 
-/// Placeholder for the channels of a controller that has none. Releases before 0.6 take an empty list for a
-/// missing report, and their commands would wait for it forever.
+/// Stands for the channels of a controller that has none, in the gossiped report of a 0.11 agent.
 pub const NO_CHANNEL: &str = "(none)";
 
 impl Status {
@@ -167,15 +166,6 @@ impl Status {
     /// members.
     pub fn is_starting(&self) -> bool {
         self.joining && !self.awaits_members
-    }
-
-    /// Adds [`NO_CHANNEL`] where a client before 0.6 needs it.
-    pub fn add_placeholders(&mut self) {
-        for member in &mut self.members {
-            if member.has_reported() && member.channels.is_empty() {
-                member.channels.push(MemberChannel::idle(NO_CHANNEL));
-            }
-        }
     }
 
     /// Returns whether this is a controller that has not stored its coordinator's first answer. With an
@@ -189,7 +179,6 @@ impl Status {
     pub fn fleet_channels(&self) -> std::collections::BTreeSet<&str> {
         let others =
             self.members.iter().flat_map(|member| &member.channels).map(|one| one.channel.as_str());
-        let others = others.filter(|name| *name != NO_CHANNEL);
         self.channels.iter().map(|own| own.channel.as_str()).chain(others).collect()
     }
 
@@ -346,7 +335,7 @@ pub struct LockedOut {
     pub addr: String,
     /// The id of the node's fleet.
     pub fleet: String,
-    /// The channels that games read from the node; absent before release 0.6.
+    /// The channels that games read from the node, if it has named them.
     pub game_channels: Option<Vec<String>>,
 }
 
@@ -397,10 +386,10 @@ pub struct CoordinatorStatus {
     /// Whether a live member has `controller.key`, without which staged rollouts do not advance.
     #[serde(default = "yes")]
     pub moves_releases: bool,
-    /// Whether every live controller checks the health of the canaries' game processes (since 0.6).
+    /// Always true. A 0.11 client takes its absence for an old controller.
     #[serde(default)]
     pub checks_games: bool,
-    /// The live controllers that ignore `--max-slowdown` and `--min-requests`; `None` if this node does so too.
+    /// Always empty. A 0.11 client takes its absence for an old controller.
     #[serde(default)]
     pub controllers_before_0_11: Option<Vec<String>>,
 }
@@ -412,7 +401,7 @@ impl CoordinatorStatus {
     }
 }
 
-/// The serde default of flags that older agents omit.
+/// The serde default of flags that are true unless stated.
 fn yes() -> bool {
     true
 }
@@ -484,8 +473,7 @@ pub const FETCH_CODE: &str = "fetch";
 pub const CHECK_CODE: &str = "stage.check";
 /// The code of a version with a template that this host cannot render.
 pub const TEMPLATE_CODE: &str = "stage.template";
-/// The code of a version whose reload a busy server has postponed. Releases before 0.6 take it for a transient
-/// host fault, and so wait for the node.
+/// The code of a version whose reload a busy server has postponed. As a host fault, it is transient.
 pub const RELOAD_PENDING_CODE: &str = "host.reload_pending";
 /// The code of a version that is live although `--on-activate` has failed.
 pub const RELOAD_FAILED_CODE: &str = "reload.failed";
@@ -518,7 +506,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_of_an_older_or_newer_agent_is_read() {
+    fn a_status_with_missing_and_unknown_fields_is_read() {
         let status: Status = serde_json::from_value(json!({
             "node": "a", "name": "one", "added_later": 1,
             "channels": [

@@ -211,11 +211,9 @@ impl Editor {
         self.share_version(&draft.compiled, sent)?;
         let built =
             local::bundle(&self.workspace.rules, draft.compiled, version, field(sent, "revision"))?;
-        let warning = publish::compatibility_warning(&built.manifest, &built.blobs);
         let runtime = Handle::current();
         let stored =
             runtime.block_on(publish::upload(&self.client, &built.manifest, built.blobs, &key))?;
-        let warning = runtime.block_on(publish::concerning(&self.client, &stored.ruleset, warning));
         let channels = runtime.block_on(self.channels(&stored.ruleset)).unwrap_or_default();
         let body = html! {
             p class="notice well" role="status" {
@@ -223,7 +221,6 @@ impl Editor {
                 @if let Some(storage) = &stored.storage { "; " (publish::describe_storage(storage)) }
             }
             @if sent.contains_key("unpushed") { p class="notice look" { "Its commits are not pushed, so colleagues lack its sources. " a href="/edit/git" { "Push them" } " once that works." } }
-            @if let Some(warning) = warning { p class="notice look" { "Warning: " (warning) } }
             p { "Players get this version when it is rolled out. A channel can require a second person for that." }
             @if let Some(name) = channels.first() { p class="buttons" {
                 a class="button main" id="release" href=(format!("/do/release?channel={}&version={}", escape(name), escape(version))) {
