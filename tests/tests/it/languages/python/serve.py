@@ -13,7 +13,7 @@ CLIENT_TIMEOUT = 2
 listener = socket.create_server(("127.0.0.1", 0))
 base, descriptor = f"http://127.0.0.1:{listener.getsockname()[1]}", listener.fileno()
 arguments = {
-    "gunicorn": f"--preload --workers 2 --no-control-socket --bind fd://{descriptor} web:in_flask()",
+    "gunicorn": f"--preload --workers 2 --no-control-socket -b fd://{descriptor} web:in_flask()",
     "uvicorn": f"--fd {descriptor} --factory web:in_fastapi",
 }[sys.argv[1]]
 server = subprocess.Popen(
