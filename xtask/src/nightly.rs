@@ -13,7 +13,7 @@ Usage: cargo xtask nightly [--for DURATION] [PART]...
                   what the other parts leave. A step that has started is never interrupted
 
 Parts (default: all):
-  tests      the long tests, among them the upgrades from older releases; needs root
+  tests      the long tests; needs root
   rustdoc    the documentation of every crate, without warnings
   semver     `cargo xtask semver`, and a type check of the fuzzers, the comparison benchmarks and the
              SDK without default features

@@ -1,4 +1,4 @@
-//! The binaries and sources of earlier releases, for the upgrade tests and the compatibility checks.
+//! The binary and the sources of the previous release, for the upgrade tests and the compatibility checks.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,56 +13,13 @@ pub(crate) struct Release {
     pub(crate) variable: &'static str,
     pub(crate) version: &'static str,
     commit: &'static str,
-    /// The fastest Cargo profile to build, and its directory in `target`.
-    profile: (&'static str, &'static str),
 }
 
 /// The latest release.
 pub(crate) const PREVIOUS: Release = Release {
     variable: "CAIRN_PREVIOUS",
-    version: "0.10.0",
-    commit: "57daefe08e766fe33117123bfaa81d15650d2a4f",
-    profile: ("cross", "cross"),
-};
-
-/// The last release without monthly timers.
-pub(crate) const BEFORE_0_9: Release = Release {
-    variable: "CAIRN_BEFORE_0_9",
-    version: "0.8.0",
-    commit: "1674ec03780ef1f55de21978ee9d3c0a051a472b",
-    profile: ("cross", "cross"),
-};
-
-/// The last release before version 5 of the gossip protocol.
-pub(crate) const BEFORE_0_8: Release = Release {
-    variable: "CAIRN_BEFORE_0_8",
-    version: "0.7.0",
-    commit: "512ec3f962996af0da8f478934124a98e51b8bc9",
-    profile: ("cross", "cross"),
-};
-
-/// The last release without kill switches for parameters.
-pub(crate) const BEFORE_0_7: Release = Release {
-    variable: "CAIRN_BEFORE_0_7",
-    version: "0.6.0",
-    commit: "f55d73f56c4e04c94e100212ed16033fb1ecdc85",
-    profile: ("cross", "cross"),
-};
-
-/// The last release without targeting, approval rules and publishers' scopes.
-pub(crate) const BEFORE_0_6: Release = Release {
-    variable: "CAIRN_BEFORE_0_6",
-    version: "0.5.1",
-    commit: "50f541c53fdde0d6a6c5b54ce086ab39235e5e46",
-    profile: ("cross", "cross"),
-};
-
-/// The oldest release that can share a fleet with this one.
-pub(crate) const OLDEST: Release = Release {
-    variable: "CAIRN_OLDEST",
-    version: "0.1.0",
-    commit: "712008ac5466598c775411aa8d6330893056c102",
-    profile: ("dev", "debug"),
+    version: "0.11.0",
+    commit: "4879c7c102e90c38708d59b79ab26e091adcef9b",
 };
 
 impl Release {
@@ -113,12 +70,11 @@ impl Release {
 
     fn build(&self, work: &Path) -> Result<PathBuf, String> {
         self.export(work)?;
-        let (profile, directory) = self.profile;
         let mut build = cargo();
         build.current_dir(work).env("CARGO_INCREMENTAL", "0");
         build.args(["build", "--locked", "--package=cairn", "--bin=cairn", "--target-dir=target"]);
         let title = format!("release {}, built once below target/tools", self.version);
-        run(&title, build.args(["--profile", profile]))?;
-        Ok(work.join("target").join(directory).join("cairn"))
+        run(&title, build.arg("--profile=cross"))?;
+        Ok(work.join("target/cross/cairn"))
     }
 }

@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::ignored::{self, Class, Test};
 use crate::part::{OPTIMISED, Part, Suite};
 use crate::programs::{self, is_root, require_root};
-use crate::released::{BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST, PREVIOUS};
+use crate::released::PREVIOUS;
 use crate::step::{all_passed, cargo, output, root, run};
 use crate::timing::{self, Cost, TestRun};
 use crate::tools::{self, Programs};
@@ -258,9 +258,6 @@ pub(crate) fn long_tests() -> Result<(), String> {
     let mut programs = fetch(&Part::ALL)?;
     tools::grpc_go()?;
     programs.push(("CAIRN_ARGOCD", crate::kube::argocd()?));
-    for release in [BEFORE_0_6, BEFORE_0_7, BEFORE_0_8, BEFORE_0_9, OLDEST] {
-        programs.push((release.variable, release.binary()?));
-    }
     let filter = format!("({}) - {}", ignored::filter(&long), optimised_filter());
     let mut tests = nextest::command(tools::node_folder()?)?;
     tests.envs(programs).args(["--run-ignored=only", "-E", &filter]);

@@ -24,8 +24,6 @@ use cairn_fixtures::check::items;
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The consecutive looks at which a finding in a healthy fleet is a false alarm.
 const ALARM_LOOKS: u32 = 3;
-/// The code that `status` gives to the findings of an agent before 0.7.
-const UNCODED: &str = "other";
 
 pub(crate) struct Monitor<'a> {
     fleet: &'a Fleet,
@@ -247,16 +245,11 @@ impl<'a> Monitor<'a> {
 async fn status(host: &Host) -> Result<View> {
     let output = host.cli().run("status --check --strict --timeout 10s -o json").await?;
     let status = output.try_json().unwrap_or_default();
-    let lists = ["problems", "game_warnings", "warnings"].map(|list| items(&status[list]));
-    let findings = status["findings"].as_array().cloned().unwrap_or_else(|| lists.concat());
-    let shown = findings.iter().map(|finding| Shown {
-        code: finding["code"].as_str().filter(|code| *code != UNCODED).map(str::to_owned),
-        words: words(&finding.to_string()),
-    });
-    let describe = |finding: &Value| match finding["code"].as_str() {
-        Some(code) => format!("{code} {}", finding["message"]),
-        None => finding.to_string(),
-    };
+    let findings = items(&status["findings"]);
+    let code = |finding: &Value| finding["code"].as_str().unwrap_or_default().to_owned();
+    let shown = (findings.iter())
+        .map(|finding| Shown { code: code(finding), words: words(&finding.to_string()) });
+    let describe = |finding: &Value| format!("{} {}", code(finding), finding["message"]);
     Ok(View {
         shown: shown.collect(),
         title: format!("`status --check --strict` at host {}", host.number),

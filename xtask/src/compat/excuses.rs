@@ -3,20 +3,12 @@
 //! CONTRIBUTING.md says what is excusable. A test stops at its first failed assertion, so check the rest of it
 //! before adding it here.
 
-pub(super) const EXCUSES: &[Excuse] = &[
-    Excuse {
-        test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
-        failure: r#"no Some("cairn_build_info{version="#,
-        reason: "it expects its own version number",
-        may_pass: false,
-    },
-    Excuse {
-        test: "servers::openapi::every_route_and_response_is_documented",
-        failure: "'controllers_before_0_11' was unexpected",
-        reason: "new JSON fields: it checks responses against its own release's schema",
-        may_pass: false,
-    },
-];
+pub(super) const EXCUSES: &[Excuse] = &[Excuse {
+    test: "monitoring::metrics::metrics_track_fleet_and_cover_alerts_and_dashboard",
+    failure: r#"no Some("cairn_build_info{version="#,
+    reason: "it expects its own version number",
+    may_pass: false,
+}];
 
 /// Exit codes of nextest.
 const NO_TESTS_RUN: i32 = 4;

@@ -50,7 +50,6 @@ impl Suite {
         list.args(["--test=it", "--test=example_server"]);
         fs::write(suite.tree.join(EXECUTABLES), output(list.stderr(Stdio::inherit()))?)
             .and_then(|()| suite.link_tools())
-            .and_then(|()| suite.link_libraries())
             .and_then(|()| suite.replace_binaries())
             .map_err(|error| format!("cannot write to {}: {error}", suite.tree.display()))?;
         Ok(suite)
@@ -101,25 +100,6 @@ impl Suite {
             let link = links.join(tool.file_name());
             if tool.path() != self.tree && link.symlink_metadata().is_err() {
                 symlink(tool.path(), link)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// The tests of 0.10 look for the C library beside their executable, where Cargo no longer puts it.
-    fn link_libraries(&self) -> io::Result<()> {
-        let outputs = |package: &str| -> io::Result<Vec<PathBuf>> {
-            let builds = fs::read_dir(self.tree.join("target/debug/build").join(package))?;
-            builds.map(|build| Ok(build?.path().join("out"))).collect()
-        };
-        for name in ["libcairn_c.so", "libcairn_c.a"] {
-            let builds = outputs("cairn-c")?.into_iter().map(|out| out.join(name));
-            let latest =
-                builds.max_by_key(|file| file.metadata().and_then(|file| file.modified()).ok());
-            let library = latest.ok_or(io::ErrorKind::NotFound)?;
-            for out in outputs("cairn-tests")?.iter().filter(|out| out.is_dir()) {
-                let _ = fs::remove_file(out.join(name));
-                symlink(&library, out.join(name))?;
             }
         }
         Ok(())

@@ -51,8 +51,7 @@ pub(crate) struct Problem {
 /// A finding in the output of `status`.
 #[derive(Clone, Debug)]
 pub(crate) struct Shown {
-    /// Releases before 0.7 have no codes.
-    pub(crate) code: Option<String>,
+    pub(crate) code: String,
     /// The words of its message, and its node.
     pub(crate) words: BTreeSet<String>,
 }
@@ -75,8 +74,7 @@ impl Problem {
         record: &Record,
         now: Duration,
     ) -> bool {
-        let has_code =
-            |codes: &[&str]| shown.code.as_deref().is_none_or(|code| codes.contains(&code));
+        let has_code = |codes: &[&str]| codes.contains(&shown.code.as_str());
         let faults = || record.faults_in(now, now);
         let paths = record.paths(faults());
         let Some(host) = self.host else {
@@ -92,7 +90,7 @@ impl Problem {
         let is_silent = is_apart || faults().any(|fault| fault.disables(host));
         // Pods come and go, a share of crashes is the fleet's, and a host that is cut off sees the others as down.
         let is_named = layout.is_pod(host)
-            || shown.code.as_deref() == Some("crash_rate")
+            || shown.code == "crash_rate"
             || self.kind == Kind::Stopped && shown.words.contains("more")
             || shown.words.contains(&format!("host-{host}"))
             || self.kind == Kind::Host
@@ -118,7 +116,7 @@ impl Problem {
         self.kind == Kind::GameDown
             && self.host.is_some_and(|host| record.layout.is_pod(host))
             && record.faults_in(now, now).any(|fault| fault.disables(0))
-            && shown.code.as_deref() == Some("seed_unreachable")
+            && shown.code == "seed_unreachable"
     }
 }
 

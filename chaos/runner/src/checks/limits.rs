@@ -214,10 +214,8 @@ fn is_stopped_agent(record: &Record, case: Case<'_>) -> bool {
             Action::Restore { .. } => [fault.from, fault.to]
                 .iter()
                 .any(|at| (from..=to + SLACK).contains(at) && had_no_game(*at)),
-            // The games have ended first, or the agent is too old to report all of them.
-            Action::Reboot { .. } | Action::ScaleIn { .. } | Action::Upgrade { .. } => {
-                fault.overlaps(from, to)
-            }
+            // The games have ended first.
+            Action::Reboot { .. } | Action::ScaleIn { .. } => fault.overlaps(from, to),
             _ => false,
         }
     })

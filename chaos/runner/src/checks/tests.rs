@@ -459,7 +459,7 @@ fn a_finding_needs_a_fitting_code_and_host() {
         (stopped(), "coordinator_unreachable", "", true),
         (stopped(), "game_hung", "host-1", false),
     ] {
-        let shown = Shown { code: Some(code.to_owned()), words: [node.to_owned()].into() };
+        let shown = Shown { code: code.to_owned(), words: [node.to_owned()].into() };
         let problem = &findings::due(&record, s(80))[0];
         assert_eq!(problem.is_shown_by(&shown, 0, &record, s(80)), expected, "{code} {node}");
     }
@@ -474,7 +474,7 @@ fn an_unreachable_seed_excuses_only_a_pod_whose_controller_is_disabled() {
         (dead().in_pods(), "seed_unreachable", false),
         (dead().fault("pause", 0, 11, 100), "seed_unreachable", false),
     ] {
-        let shown = Shown { code: Some(code.to_owned()), words: [].into() };
+        let shown = Shown { code: code.to_owned(), words: [].into() };
         let problem = &findings::due(&record, s(80))[0];
         assert_eq!(problem.may_wait_for_seed(&shown, &record, s(80)), expected, "{record}");
     }

@@ -160,28 +160,3 @@ fn a_player_gets_the_end_of_an_event_with_its_value() {
         [&[true, false][..], &[false], &[false]]
     );
 }
-
-#[test]
-#[ignore = "long: needs release 0.6.0"]
-fn older_agent_is_named_and_still_follows_versions_and_rule_kills() {
-    let _slot = slot::take();
-    let home = folder(&[("rules/a.rules.hcl", RULES)]);
-    let home = home.path();
-    let controller = Server::agent(home, &solo(home, CHANNEL));
-    let seed = controller.process.ready_file()["gossip"].as_str().unwrap().to_owned();
-    let old = cairn().dir(home).program(std::env::var_os("CAIRN_BEFORE_0_7").unwrap());
-    let old = old.args("agent --api 127.0.0.1:0 --gossip 127.0.0.1:0 --trust keys --name old");
-    let old = old.args(&format!("--channel {CHANNEL} --seed {seed} --state old --ready-file"));
-    let old = Server::agent(home, &old.arg(home.join("old.json")));
-    until(|| controller.cli.json("status")["members"][0]["channels"][0].is_object());
-    release(home, &controller, "1.0.0");
-    controller.cli.fails(4, "kill --param herd --reason crashes", &["not on: agent old"]);
-    old.cli.fails(4, "kill --param motd --unchecked --reason typo", &["the agent that answered"]);
-    assert_eq!([served(&controller).0, served(&old).0], [5, 900]);
-    controller.cli.run("status --check").exits(3).prints(&["ignored by agent old"]);
-    release(home, &controller, "1.0.1");
-    controller.cli.ok("kill stampede --reason crashes");
-    controller.cli.ok("unkill --param herd --reason fixed");
-    controller.cli.ok("unkill --param motd --reason fixed");
-    controller.cli.ok("status --check");
-}

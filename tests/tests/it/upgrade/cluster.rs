@@ -1,4 +1,4 @@
-//! A fleet whose agents and CLIs are each of an old release or of the current one.
+//! A fleet whose agents and CLIs are each of the previous release or of the current one.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use cairn_tests::fleet::Fleet;
 use cairn_tests::seed::seed;
 use serde_json::{Value, json};
 
-use super::release::OldRelease;
+use super::release::previous_binary;
 use crate::BINARY;
 
 pub(super) const HOSTS: usize = 4;
@@ -82,14 +82,9 @@ impl fmt::Display for Cluster {
 }
 
 impl Cluster {
-    /// Starts a fleet of an old release, with a first version live.
-    pub(super) async fn start(old: OldRelease) -> Result<Cluster> {
-        Cluster::start_with(Release::Old, old).await
-    }
-
-    /// Like [`Cluster::start`], but `first` creates the keys and runs on every host.
-    pub(super) async fn start_with(first: Release, old: OldRelease) -> Result<Cluster> {
-        let old_binary = old.binary().await?;
+    /// Starts a fleet with a first version live. `first` creates the keys and runs on every host.
+    pub(super) async fn start(first: Release) -> Result<Cluster> {
+        let old_binary = previous_binary().await?;
         let builder = Fleet::builder(first.binary(&old_binary));
         let fleet = builder.etcd(&[]).seed(seed()?).timeout(TIMEOUT).start(HOSTS).await?;
         let mut cluster =

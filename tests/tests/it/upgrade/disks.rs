@@ -5,7 +5,6 @@ use cairn_harness::slot;
 use serde_json::Value;
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
-use super::release::{OLDEST, PREVIOUS};
 
 const OLD: Via = Via { cli: Release::Old, host: 0 };
 const CURRENT: Via = Via { cli: Release::Current, host: 0 };
@@ -14,24 +13,7 @@ const CURRENT: Via = Via { cli: Release::Current, host: 0 };
 #[ignore = "needs etcd and the previous release"]
 async fn upgraded_fleet_survives_loss_of_all_disks() -> Result<()> {
     let _slot = slot::take();
-    upgrade_and_lose_disks(&mut Cluster::start(PREVIOUS).await?).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and release 0.1.0"]
-async fn fleet_upgraded_from_oldest_release_survives_loss_of_all_disks() -> Result<()> {
-    let _slot = slot::take();
-    upgrade_and_lose_disks(&mut Cluster::start(OLDEST).await?).await
-}
-
-/// The generations of the channel, newest first, by the digests of their directives.
-async fn history(cluster: &Cluster) -> Result<Vec<Value>> {
-    let history = cluster.cli(CURRENT)?.json("history").await?;
-    let generations = history["generations"].as_array().into_iter().flatten();
-    Ok(generations.map(|generation| generation["directive"].clone()).collect())
-}
-
-async fn upgrade_and_lose_disks(cluster: &mut Cluster) -> Result<()> {
+    let cluster = &mut Cluster::start(Release::Old).await?;
     // More generations than a channel record holds.
     for _ in 2..=6 {
         cluster.release(OLD).await?;
@@ -77,4 +59,11 @@ async fn upgrade_and_lose_disks(cluster: &mut Cluster) -> Result<()> {
     ensure!(!refused.status.success() && refused.stderr.contains("revoked"), "{refused}");
     cluster.change(CURRENT, "rollback").await?;
     cluster.all_serve("1.0.5").await
+}
+
+/// The generations of the channel, newest first, by the digests of their directives.
+async fn history(cluster: &Cluster) -> Result<Vec<Value>> {
+    let history = cluster.cli(CURRENT)?.json("history").await?;
+    let generations = history["generations"].as_array().into_iter().flatten();
+    Ok(generations.map(|generation| generation["directive"].clone()).collect())
 }

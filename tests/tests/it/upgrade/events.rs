@@ -1,77 +1,19 @@
-//! Event channels and cursors in a fleet of two releases.
+//! Cursors and event keys in a fleet of two releases.
 
 use anyhow::Result;
-use cairn_harness::{http, slot};
+use cairn_harness::slot;
 use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
 use cairn_tests::subscriber::Subscriber;
 use serde_json::json;
 
-use super::cluster::{Cluster, Release};
-use super::release::{BEFORE_0_6, OLDEST, OldRelease, PREVIOUS};
+use super::release::previous_binary;
 use crate::BINARY;
-use crate::control::fixture::{assert_contains, eventually};
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and release 0.1.0"]
-async fn channel_event_is_refused_while_old_agents_remain() -> Result<()> {
-    let _slot = slot::take();
-    let mut cluster = Cluster::start(OLDEST).await?;
-    cluster.restart(1, Release::Current).await?;
-    let api = cluster.fleet.agents[1].api()?;
-    let event = json!({"topic": "t", "channel": CHANNEL}).to_string();
-    eventually(async || {
-        let response = http::send(api, "POST", "/v1/events", &[], event.clone()).await?;
-        assert_contains(&response.json()?.to_string(), &["agents-outdated", cluster.name(0)])
-    })
-    .await?;
-    http::send(api, "POST", "/v1/events", &[], r#"{"topic": "t"}"#).await?.ok().map(drop)
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs the previous release"]
 async fn cursor_moves_between_releases_while_publishers_restart() -> Result<()> {
     let _slot = slot::take();
-    move_cursors(PREVIOUS).await
-}
-
-/// Release 0.6 added an extension to cursors.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs release 0.5.1"]
-async fn cursor_moves_to_and_from_a_release_without_its_extension() -> Result<()> {
-    let _slot = slot::take();
-    move_cursors(BEFORE_0_6).await
-}
-
-/// There are more keys than the index keeps in memory.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs the previous release"]
-async fn event_keys_outlast_an_upgrade_and_a_downgrade() -> Result<()> {
-    let _slot = slot::take();
-    let old = PREVIOUS.binary().await?;
-    let mut fleet = Fleet::builder(&old).start(1).await?;
-    let publish = async |fleet: &Fleet, topic: &str, keys: &[u64]| {
-        let event = |n| json!({"topic": topic, "payload": format!("{n}"), "key": {"scope": "drop", "n": n}});
-        let batch = json!({"events": Vec::from_iter(keys.iter().map(event))});
-        fleet.agents[0].post("/v1/events/batch", batch).await
-    };
-    for keys in Vec::from_iter(0..26_000).chunks(250) {
-        publish(&fleet, "past", keys).await?;
-    }
-    let mut game = Subscriber::new(&fleet.agents[0], "game").await?;
-    for (new_key, binary) in [(30_000, BINARY.into()), (30_001, old)] {
-        fleet.stop(0).await?;
-        fleet.agents[0].set_binary(binary);
-        fleet.start(0).await?;
-        publish(&fleet, "t", &[0, 12_345, 25_999, 30_000]).await?;
-        publish(&fleet, "t", &[new_key]).await?;
-        game.read_through(&fleet.agents[0], &new_key.to_string()).await?;
-    }
-    assert_eq!(game.payloads(), ["30000", "30001"]);
-    Ok(())
-}
-
-async fn move_cursors(release: OldRelease) -> Result<()> {
-    let mut fleet = Fleet::builder(release.binary().await?).build().await?;
+    let mut fleet = Fleet::builder(previous_binary().await?).build().await?;
     let old = fleet.prepare(Node::new(Role::AllKeys, &[CHANNEL])).await?;
     let new = fleet.prepare(Node::new(Role::SeedsOnly, &[CHANNEL])).await?;
     fleet.agents[new].set_binary(BINARY.into());
@@ -101,5 +43,33 @@ async fn move_cursors(release: OldRelease) -> Result<()> {
         assert_eq!(game.payloads(), published);
         assert!(game.gaps.is_empty(), "{game:?}");
     }
+    Ok(())
+}
+
+/// There are more keys than the index keeps in memory.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release"]
+async fn event_keys_outlast_an_upgrade_and_a_downgrade() -> Result<()> {
+    let _slot = slot::take();
+    let old = previous_binary().await?;
+    let mut fleet = Fleet::builder(&old).start(1).await?;
+    let publish = async |fleet: &Fleet, topic: &str, keys: &[u64]| {
+        let event = |n| json!({"topic": topic, "payload": format!("{n}"), "key": {"scope": "drop", "n": n}});
+        let batch = json!({"events": Vec::from_iter(keys.iter().map(event))});
+        fleet.agents[0].post("/v1/events/batch", batch).await
+    };
+    for keys in Vec::from_iter(0..26_000).chunks(250) {
+        publish(&fleet, "past", keys).await?;
+    }
+    let mut game = Subscriber::new(&fleet.agents[0], "game").await?;
+    for (new_key, binary) in [(30_000, BINARY.into()), (30_001, old)] {
+        fleet.stop(0).await?;
+        fleet.agents[0].set_binary(binary);
+        fleet.start(0).await?;
+        publish(&fleet, "t", &[0, 12_345, 25_999, 30_000]).await?;
+        publish(&fleet, "t", &[new_key]).await?;
+        game.read_through(&fleet.agents[0], &new_key.to_string()).await?;
+    }
+    assert_eq!(game.payloads(), ["30000", "30001"]);
     Ok(())
 }

@@ -4,7 +4,6 @@ use anyhow::{Result, bail};
 use cairn_harness::{eventually, slot};
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
-use super::release::PREVIOUS;
 use crate::control::fixture::assert_contains;
 
 /// Waits until a running host serves `version`, and returns it.
@@ -24,7 +23,7 @@ async fn await_canary(cluster: &Cluster, version: &str) -> Result<usize> {
 #[ignore = "needs etcd and the previous release"]
 async fn a_mixed_fleet_completes_a_percentage_step_whose_canary_is_replaced() -> Result<()> {
     let _slot = slot::take();
-    let mut cluster = Cluster::start_with(Release::Current, PREVIOUS).await?;
+    let mut cluster = Cluster::start(Release::Current).await?;
     let leader = cluster.leader().await?;
     let spare = (leader + 1) % HOSTS;
     for host in (0..HOSTS).filter(|host| ![leader, spare].contains(host)) {

@@ -1,30 +1,19 @@
-//! Large versions between releases: 0.1.0 reads neither compressed frames nor streamed uploads.
+//! Large versions between releases, which travel in compressed frames and streamed uploads.
 
 use anyhow::Result;
 use cairn_harness::slot;
 
 use super::cluster::{Cluster, Release, Via};
-use super::release::{OLDEST, PREVIOUS};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd and the previous release"]
 async fn large_versions_travel_between_releases_in_both_directions() -> Result<()> {
     let _slot = slot::take();
-    exchange(&mut Cluster::start(PREVIOUS).await?).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "long: needs etcd and release 0.1.0"]
-async fn large_versions_travel_to_and_from_the_oldest_release() -> Result<()> {
-    let _slot = slot::take();
-    exchange(&mut Cluster::start(OLDEST).await?).await
-}
-
-async fn exchange(cluster: &mut Cluster) -> Result<()> {
+    let mut cluster = Cluster::start(Release::Old).await?;
     cluster.restart(1, Release::Current).await?;
     let routes = [(Release::Current, 0), (Release::Current, 1), (Release::Old, 1)];
     for (number, (cli, host)) in (2..).zip(routes) {
-        // Rules of over 1 MiB, because 0.1.0 rejects files and tables.
+        // Rules of over 1 MiB.
         let version = format!("1.0.{number}");
         let folder = cluster.fleet.path(&version);
         std::fs::create_dir(&folder)?;
