@@ -33,7 +33,8 @@ pub fn pinned(wasm: &[u8]) -> Result<Vec<u8>, BinaryReaderError> {
                     eval = exports.find(|export| export.name == "eval").map(|export| export.index);
                 }
                 if let Some((id, range)) = other.as_section() {
-                    let data = wasm.get(range.start as usize..range.end as usize).unwrap_or_default();
+                    let data =
+                        wasm.get(range.start as usize..range.end as usize).unwrap_or_default();
                     module.section(&RawSection { id, data });
                 }
             }

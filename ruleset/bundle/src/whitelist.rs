@@ -225,7 +225,11 @@ impl Examiner {
                     let (minimum, maximum) = (memory.initial, memory.maximum);
                     let pages = u64::from(MEMORY_PAGES);
                     if minimum != pages || maximum != Some(pages) {
-                        return Err(WhitelistError::Memory { offset: offset as usize, minimum, maximum });
+                        return Err(WhitelistError::Memory {
+                            offset: offset as usize,
+                            minimum,
+                            maximum,
+                        });
                     }
                     self.memory = true;
                 }
@@ -311,13 +315,21 @@ impl Examiner {
                 }
                 Operator::Call { function_index } if function_index <= index => {
                     let (function, callee) = (index, function_index);
-                    return Err(WhitelistError::BackwardCall { offset: offset as usize, function, callee });
+                    return Err(WhitelistError::BackwardCall {
+                        offset: offset as usize,
+                        function,
+                        callee,
+                    });
                 }
                 Operator::Call { function_index } => cost.callees.push(function_index),
                 operator if allowed(&operator) => {}
                 operator => {
                     let opcode = format!("{operator:?}").chars().take(128).collect();
-                    return Err(WhitelistError::Opcode { offset: offset as usize, function: index, opcode });
+                    return Err(WhitelistError::Opcode {
+                        offset: offset as usize,
+                        function: index,
+                        opcode,
+                    });
                 }
             }
         }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use wasm_encoder::{Function, Instruction, MemArg, ValType};
+use wasm_encoder::{Function, Instruction, MemArg, MemArgTarget, ValType};
 
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr};
 use crate::layout::{NOW_AT, PARAMS_OFFSET, PLAYER_AT, SEED_AT, slot_at};
@@ -362,5 +362,5 @@ impl<'a> Emitter<'a> {
 }
 
 fn mem_arg(offset: u64) -> MemArg {
-    MemArg { offset, align: 3, memory_index: 0 }
+    MemArg { offset, align: 3, target: MemArgTarget::Memory(0), ordering: None }
 }

@@ -202,7 +202,7 @@ impl<'a> Expressions<'a> {
             let (mut stack, mut locals) = (Vec::new(), BTreeMap::from([(0, context), (1, out)]));
             for operator in body.get_operators_reader().ok()?.into_iter_with_offsets() {
                 let (operator, offset) = operator.ok()?;
-                let opcode = *code.wasm.get(offset)?;
+                let opcode = *code.wasm.get(offset as usize)?;
                 let mut pop = || stack.pop();
                 let node = match operator {
                     Operator::End => continue,

@@ -11,8 +11,8 @@ use proptest::prelude::*;
 use wasm_encoder::{
     BlockType, CodeSection, ConstExpr, CustomSection, DataSection, ElementSection, Elements,
     EntityType, ExportKind, ExportSection, Function, FunctionSection, GlobalSection, GlobalType,
-    ImportSection, Instruction as I, MemArg, MemorySection, MemoryType, Module, RefType,
-    StartSection, TableSection, TableType, TypeSection, ValType,
+    ImportSection, Instruction as I, MemArg, MemArgTarget, MemorySection, MemoryType, Module,
+    RefType, StartSection, TableSection, TableType, TypeSection, ValType,
 };
 
 fn meta() -> FragmentMeta {
@@ -201,7 +201,12 @@ fn forbidden_instructions_are_named() {
             "I32Load8U",
             vec![
                 I::LocalGet(0),
-                I::I32Load8U(MemArg { offset: 0, align: 0, memory_index: 0 }),
+                I::I32Load8U(MemArg {
+                    offset: 0,
+                    align: 0,
+                    target: MemArgTarget::Memory(0),
+                    ordering: None,
+                }),
                 I::Drop,
             ],
         ),
@@ -313,7 +318,12 @@ fn metadata_and_code_limits_are_exact() {
     let store = [
         I::LocalGet(1),
         I::I64Const(0),
-        I::I64Store(MemArg { offset: 0, align: 3, memory_index: 0 }),
+        I::I64Store(MemArg {
+            offset: 0,
+            align: 3,
+            target: MemArgTarget::Memory(0),
+            ordering: None,
+        }),
     ];
     let body = |stores: usize| Spec::body(&vec![store.clone(); stores].concat());
     assert_eq!(examine(&body(9).bytes()).map(|proof| proof.cost), Ok(28));
@@ -365,14 +375,21 @@ fn metadata_section_is_validated() {
 }
 
 fn sample() -> Vec<u8> {
-    let load = |offset| I::I64Load(MemArg { offset, align: 3, memory_index: 0 });
+    let load = |offset| {
+        I::I64Load(MemArg { offset, align: 3, target: MemArgTarget::Memory(0), ordering: None })
+    };
     let mut spec = Spec::body(&[
         I::LocalGet(1),
         I::LocalGet(0),
         load(64),
         I::I64Const(5),
         I::I64Add,
-        I::I64Store(MemArg { offset: 8, align: 3, memory_index: 0 }),
+        I::I64Store(MemArg {
+            offset: 8,
+            align: 3,
+            target: MemArgTarget::Memory(0),
+            ordering: None,
+        }),
         I::LocalGet(0),
         I::LocalGet(1),
         I::Call(1),

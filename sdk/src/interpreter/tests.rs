@@ -11,7 +11,8 @@ use cairn_bundle::rng;
 use proptest::prelude::*;
 use wasm_encoder::{
     CodeSection, CustomSection, ExportKind, ExportSection, Function, FunctionSection,
-    Instruction as I, MemArg, MemorySection, MemoryType, Module, TypeSection, ValType,
+    Instruction as I, MemArg, MemArgTarget, MemorySection, MemoryType, Module, TypeSection,
+    ValType,
 };
 
 use super::{Machine, Trap, translate};
@@ -87,7 +88,7 @@ impl Writer<'_> {
             0 => u64::from(u32::MAX),
             _ => self.rng.below(64) as u64 * 4,
         };
-        MemArg { offset, align: 0, memory_index: 0 }
+        MemArg { offset, align: 0, target: MemArgTarget::Memory(0), ordering: None }
     }
 
     /// Emits one random operation, on the stack's operands if their types match and on new ones otherwise.
@@ -210,7 +211,12 @@ impl Writer<'_> {
                 self.ops.push(I::I64ExtendI32U);
             }
             let at = self.rng.below(4_096) as u64 * 8;
-            self.ops.push(I::I64Store(MemArg { offset: at, align: 0, memory_index: 0 }));
+            self.ops.push(I::I64Store(MemArg {
+                offset: at,
+                align: 0,
+                target: MemArgTarget::Memory(0),
+                ordering: None,
+            }));
         }
         if let Some(ty) = result {
             self.push_value(ty);
@@ -379,10 +385,18 @@ fn memory_accesses_are_bounds_checked() {
             .into_iter()
             .chain([(-1, 0, false), (-1, u32::MAX.into(), false), (0, u32::MAX.into(), false)])
     {
-        let memarg = MemArg { offset, align: 3, memory_index: 0 };
+        let memarg = MemArg { offset, align: 3, target: MemArgTarget::Memory(0), ordering: None };
         let store = [I::I32Const(address), I::I64Const(7), I::I64Store(memarg)];
         let load = [I::I32Const(0), I::I32Const(address), I::I64Load(memarg)];
-        let load = [&load[..], &[I::I64Store(MemArg { offset: 0, align: 3, memory_index: 0 })]];
+        let load = [
+            &load[..],
+            &[I::I64Store(MemArg {
+                offset: 0,
+                align: 3,
+                target: MemArgTarget::Memory(0),
+                ordering: None,
+            })],
+        ];
         for body in [store.to_vec(), load.concat()] {
             let outcome = machine_for(&body).eval();
             let address = u64::from(address as u32) + offset;
@@ -394,7 +408,7 @@ fn memory_accesses_are_bounds_checked() {
 
 #[test]
 fn dead_code_is_eliminated() {
-    let at = |offset| MemArg { offset, align: 3, memory_index: 0 };
+    let at = |offset| MemArg { offset, align: 3, target: MemArgTarget::Memory(0), ordering: None };
     let store = [I::LocalGet(1), I::I64Const(2), I::I64Const(3), I::I64Add, I::I64Store(at(0))];
     let dead = [I::I32Const(2), I::I32Eqz, I::LocalSet(0)];
     // A load that may trap is kept; a load from a constant in-bounds address is removed.

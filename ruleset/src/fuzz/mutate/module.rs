@@ -221,7 +221,7 @@ fn bodies(bytes: &[u8]) -> Option<Vec<Vec<u8>>> {
 fn op_offsets(body: &[u8]) -> Vec<usize> {
     let body = FunctionBody::new(BinaryReader::new(body, 0));
     let Ok(operators) = body.get_operators_reader() else { return Vec::new() };
-    operators.into_iter_with_offsets().map_while(|found| Some(found.ok()?.1)).collect()
+    operators.into_iter_with_offsets().map_while(|found| Some(found.ok()?.1 as usize)).collect()
 }
 
 #[cfg(test)]
