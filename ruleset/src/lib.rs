@@ -10,6 +10,7 @@ pub mod cost;
 pub mod data;
 mod draw_keys;
 pub mod emit;
+pub mod encoding;
 pub mod explain;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;

@@ -150,6 +150,21 @@ fn line_endings_of_rules_and_tables_do_not_change_the_digest() {
 
 #[test]
 #[ignore = "needs git"]
+fn a_build_runs_no_program_that_git_is_configured_with() {
+    let dir = rule_set();
+    let git = isolated("git", dir.path());
+    fs::write(dir.path().join("config/run.bat"), "CRLF makes the build ask Git\r\n").unwrap();
+    git.ok("init");
+    git.ok("add .");
+    git.ok(&["config", "core.fsmonitor", "echo >.git/ran; false"]);
+    build_digest(dir.path());
+    assert!(!dir.path().join(".git/ran").exists());
+    git.ok("ls-files --eol");
+    assert!(dir.path().join(".git/ran").exists());
+}
+
+#[test]
+#[ignore = "needs git"]
 fn plain_files_that_git_converted_are_reported() {
     let dir = rule_set();
     let git = isolated("git", dir.path());

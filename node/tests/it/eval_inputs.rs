@@ -169,6 +169,27 @@ fn instant_rejects_quoted_numbers_and_at_accepts_a_date() {
 }
 
 #[test]
+fn batch_reads_the_encodings_that_context_reads() {
+    let folder = Folder::new();
+    let file = folder.0.path().join("batch.jsonl");
+    let batch = ["eval", "--batch", file.to_str().unwrap()];
+    let eval = |bytes: &[u8]| {
+        std::fs::write(&file, bytes).unwrap();
+        folder.ok(&batch).0
+    };
+    let text = format!("{{\"rule\":\"chest\",\"now_ms\":0,\"context\":{CONTEXT}}}\r\n").repeat(2);
+    let plain = eval(text.as_bytes());
+    assert_eq!(plain.matches("\"fired\":").count(), 2, "{plain}");
+    for saved in [text.clone(), format!("\u{feff}{text}")] {
+        for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+            assert_eq!(eval(&Vec::from_iter(saved.encode_utf16().flat_map(unit))), plain);
+        }
+    }
+    std::fs::write(&file, [text.as_bytes(), b"\"\xe9\""].concat()).unwrap();
+    folder.rejects(&batch, &["line 3 is not UTF-8", "save the file as UTF-8"]);
+}
+
+#[test]
 fn context_accepts_number_variants_bom_and_utf16() {
     let folder = Folder::new();
     let eval = |context: &str| {

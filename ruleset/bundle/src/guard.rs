@@ -6,7 +6,6 @@
 //! because generated code must keep working when values are added, and after a rollback.
 //!
 //! The guard follows the timers' slots, and the header counts its words as timers that the game has not set.
-//! Readers before 0.6 therefore skip it.
 
 use std::collections::BTreeSet;
 

@@ -16,6 +16,8 @@
 
 #[doc(hidden)]
 pub mod amounts;
+#[doc(hidden)]
+pub mod bom;
 mod bounded;
 pub mod bundle_error;
 pub mod content;

@@ -179,8 +179,8 @@ impl TableDef {
         Draws::unpack(self.rolls)
     }
 
-    /// Whether the table has a chance, draws without replacement or a count that may be 0. Releases
-    /// before 0.5 would misread these, so they have their own segment and image formats.
+    /// Whether the table has a chance, draws without replacement or a count that may be 0. Such
+    /// tables have their own segment and image formats.
     #[must_use]
     pub fn is_extended(&self) -> bool {
         self.draws().is_unique()

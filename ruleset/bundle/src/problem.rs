@@ -81,6 +81,6 @@ pub fn line_col(text: &str, offset: u32) -> (u32, u32) {
     let line = before.bytes().filter(|byte| *byte == b'\n').count() + 1;
     let start = before.rfind('\n').map_or(0, |newline| newline + 1);
     // Editors do not count a byte order mark.
-    let column = before[start..].trim_start_matches('\u{feff}').chars().count() + 1;
+    let column = crate::bom::without_bom(&before[start..]).chars().count() + 1;
     (u32::try_from(line).unwrap_or(u32::MAX), u32::try_from(column).unwrap_or(u32::MAX))
 }

@@ -2,7 +2,6 @@
 //!
 //! They follow the timers' slots and precede the [guard](crate::guard): a 32-bit hash for each counter and then each
 //! timer, padded to whole words, and a last word. The header counts these words as timers that the game has not set.
-//! Readers before 0.9 therefore skip them, and bind by position.
 
 use cairn_merkle::Digest;
 

@@ -3,42 +3,31 @@
 use std::path::{Path, PathBuf};
 
 use lsp_types::Uri;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 
 #[cfg(unix)]
 use unix as native;
 #[cfg(windows)]
 use windows as native;
 
+/// The characters that are escaped in a path on Unix.
+const ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
 /// The path that a `file:` URI names; `None` for other schemes and, on Unix, other machines.
 pub(super) fn path(uri: &Uri) -> Option<PathBuf> {
     let rest = uri.as_str().strip_prefix("file://")?;
     let rest = rest.strip_prefix("localhost").filter(|path| path.starts_with('/')).unwrap_or(rest);
     let rest = rest.split(['?', '#']).next()?;
-    let mut bytes = Vec::with_capacity(rest.len());
-    let mut left = rest.bytes();
-    while let Some(byte) = left.next() {
-        if byte != b'%' {
-            bytes.push(byte);
-            continue;
-        }
-        let mut digit = || char::from(left.next()?).to_digit(16);
-        let (high, low) = (digit()?, digit()?);
-        bytes.push((high * 16 + low) as u8);
-    }
+    let bytes = Vec::from_iter(percent_decode_str(rest));
     if bytes.contains(&0) { None } else { native::path(&bytes) }
 }
 
 /// The URI of an absolute path.
 pub(super) fn of(path: &Path) -> Option<Uri> {
-    let mut text = "file://".to_owned();
-    for byte in &native::location(path)? {
-        if byte.is_ascii_alphanumeric() || native::UNESCAPED.contains(byte) {
-            text.push(char::from(*byte));
-        } else {
-            text.push_str(&format!("%{byte:02X}"));
-        }
-    }
-    text.parse().ok()
+    const ON_WINDOWS: &AsciiSet = &ESCAPED.remove(b':').remove(b'$');
+    let escaped = if cfg!(windows) { ON_WINDOWS } else { ESCAPED };
+    format!("file://{}", percent_encode(&native::location(path)?, escaped)).parse().ok()
 }
 
 /// Normalizes a URI, since editors differ in how they percent-encode paths.
@@ -52,8 +41,6 @@ mod unix {
     use std::ffi::OsStr;
     use std::os::unix::ffi::OsStrExt as _;
     use std::path::{Path, PathBuf};
-
-    pub(super) const UNESCAPED: &[u8] = b"/-._~";
 
     pub(super) fn path(location: &[u8]) -> Option<PathBuf> {
         location.starts_with(b"/").then(|| OsStr::from_bytes(location).into())
@@ -69,9 +56,6 @@ mod unix {
 #[cfg(any(windows, test))]
 mod windows {
     use std::path::{Path, PathBuf};
-
-    #[cfg(windows)]
-    pub(super) const UNESCAPED: &[u8] = b"/-._~:$";
 
     pub(super) fn path(location: &[u8]) -> Option<PathBuf> {
         let text = str::from_utf8(location).ok()?.replace('\\', "/");

@@ -12,7 +12,7 @@ const SEPARATORS: [char; 4] = ['\n', '|', ';', ','];
 /// Returns the items, and whether commas separate them.
 pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, bool), Mismatch> {
     let is_numeric = matches!(kind, Kind::Int | Kind::Decimal);
-    let inner = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let inner = text.strip_circumfix('[', ']');
     let mut separators = SEPARATORS.into_iter().filter(|separator| text.contains(*separator));
     let separator = separators.next().filter(|_| inner.is_none()).unwrap_or(',');
     if text.matches(separator).count() >= ITEMS_MAX {

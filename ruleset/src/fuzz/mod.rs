@@ -111,8 +111,7 @@ mod tests {
         let corpus = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpus/source");
         let entries = std::fs::read_dir(corpus).expect("a folder").flatten();
         let texts = entries.map(|entry| std::fs::read(entry.path()).expect("a readable file"));
-        let seeds =
-            texts.map(|text| String::from_utf8_lossy(&text).into_owned()).collect::<String>();
+        let seeds = texts.map(String::from_utf8_lossy_owned).collect::<String>();
         let known = ide::vocabulary();
         for word in known.blocks.iter().chain(&known.attributes) {
             assert!(seeds.contains(word), "no seed has `{word}`: run `cargo xtask fuzz seeds`");

@@ -40,7 +40,7 @@ pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
         }
     };
     let extension = file.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = cairn_bundle::bom::without_bom(text);
     let is_json = matches!(extension.as_str(), "json" | "jsonc");
     let root = document::stream(is_json, text, under, &mut each, &mut warn);
     warnings.into_iter().for_each(|warning| reader.grid.warn(warning));

@@ -72,7 +72,7 @@ pub(super) fn comment_text(text: &str) -> String {
 
 /// Returns the source document named in a generated file's first line.
 pub(super) fn origin(text: &str) -> Option<&str> {
-    let header = text.lines().next()?.strip_prefix("# From ")?.strip_suffix('.')?;
+    let header = text.lines().next()?.strip_circumfix("# From ", '.')?;
     match header.ends_with(')') {
         true => header.rsplit_once(" (").map(|(path, _)| path),
         false => Some(header),

@@ -1,11 +1,10 @@
 //! The comparison of one plain file, and its unified diff.
 
-use std::borrow::Cow;
 use std::ops::Range;
 
 use super::content::{Extent, Totals};
-use super::encoding::decode;
 use super::line_diff::{self, Edit, line_count, lines};
+use crate::encoding::{Decoded, decode};
 
 /// Unchanged lines before and after each edit.
 const CONTEXT: usize = 3;
@@ -35,17 +34,29 @@ impl Diff {
 /// Compares two versions of a file. A missing one counts as empty.
 pub(super) fn compare(old: Option<&[u8]>, new: Option<&[u8]>) -> (Totals, Diff) {
     let (old_bytes, new_bytes) = (old.map(<[u8]>::len), new.map(<[u8]>::len));
-    let texts = [old, new].map(|bytes| decode(bytes.unwrap_or_default()));
-    let [Some((prev, from)), Some((curr, to))] = texts else {
+    let texts = [old, new].map(|bytes| decode(bytes.unwrap_or_default(), None).filter(is_text));
+    let [Some(prev), Some(curr)] = texts else {
         return (Totals::BinaryFile { old_bytes, new_bytes }, Diff::default());
     };
+    let (from, to) = (prev.description(), curr.description());
+    let (prev, curr) = (prev.text, curr.text);
     let edits = line_diff::edits(&prev, &curr);
     let lines_added = edits.iter().map(|edit| line_count(&curr[edit.new.clone()])).sum();
     let lines_removed = edits.iter().map(|edit| line_count(&prev[edit.old.clone()])).sum();
     let totals = Totals::TextFile { old_bytes, new_bytes, lines_added, lines_removed };
-    let decoded = [prev, curr].map(|text| matches!(text, Cow::Owned(_)).then(|| text.into_owned()));
+    let decoded = [(prev, old), (curr, new)].map(|(text, bytes)| {
+        (text.as_bytes() != bytes.unwrap_or_default()).then(|| text.into_owned())
+    });
     let encodings = (old.is_some() && from != to).then_some([from, to]);
     (totals, if new.is_some() { Diff { edits, decoded, encodings } } else { Diff::default() })
+}
+
+/// Binary data is seldom valid UTF-8, but always valid Windows-1252, and often valid UTF-16.
+fn is_text(decoded: &Decoded<'_>) -> bool {
+    match decoded.is_utf8() {
+        true => !decoded.text.contains('\0'),
+        false => !decoded.text.contains(|c| matches!(c, '\0'..='\x08' | '\x0e'..='\x19')),
+    }
 }
 
 /// A unified diff without its two header lines, produced on demand.

@@ -4,6 +4,9 @@
 //! work budget. If that runs out, lines that occur once in each text become anchors, as in patience diff,
 //! and the gaps between them are compared separately. A gap that is still too expensive counts as replaced:
 //! the diff stays correct, but is longer than necessary.
+//!
+//! The only limit that `similar` accepts is a deadline. Without one, its work on a shuffled file grows faster than
+//! the file's size, and a large file would stall a review.
 
 use std::ops::Range;
 

@@ -17,7 +17,6 @@ mod comparison;
 mod compiled;
 mod content;
 mod data_table;
-mod encoding;
 mod estimate;
 mod file;
 mod guided;

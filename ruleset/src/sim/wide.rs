@@ -9,8 +9,6 @@ pub struct Wide {
     low: u128,
 }
 
-const HALF: u32 = 64;
-
 impl Wide {
     /// Returns the exact square of a number.
     #[must_use]
@@ -27,14 +25,8 @@ impl Wide {
         Wide { high: low.high.wrapping_add(self.high.wrapping_mul(factor)), low: low.low }
     }
 
-    /// Multiplies two numbers using their 64-bit halves.
     fn product(a: u128, b: u128) -> Wide {
-        let halves = |number: u128| (number >> HALF, u128::from(number as u64));
-        let ((a_high, a_low), (b_high, b_low)) = (halves(a), halves(b));
-        let (cross, carry) = (a_high * b_low).overflowing_add(a_low * b_high);
-        let (low, more) = (a_low * b_low).overflowing_add(cross << HALF);
-        let high =
-            a_high * b_high + (cross >> HALF) + (u128::from(carry) << HALF) + u128::from(more);
+        let (low, high) = a.carrying_mul(b, 0);
         Wide { high, low }
     }
 

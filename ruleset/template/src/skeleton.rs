@@ -101,7 +101,7 @@ impl<'a> Skeleton<'a> {
         }
         let lines = self.text.split_inclusive('\n').take(problem.line as usize - 1);
         let start: usize = lines.map(str::len).sum();
-        let mut rest = self.text[start..].trim_start_matches('\u{feff}').chars();
+        let mut rest = cairn_bundle::bom::without_bom(&self.text[start..]).chars();
         rest.by_ref().take(problem.column as usize - 1).for_each(drop);
         let at = self.text.len() - rest.as_str().len();
         let (end, source_end) = self.ends.iter().rfind(|ends| ends.0 <= at).unwrap_or(&(0, 0));

@@ -17,7 +17,7 @@ pub(super) fn text(head: &[&str], rows: &[Vec<String>], separator: u8) -> Result
     let bytes = writer.into_inner().map_err(|error| failed(error.to_string()))?;
     let text = String::from_utf8(bytes).map_err(|error| failed(error.to_string()))?;
     // Without a byte order mark, Excel assumes the locale's legacy code page.
-    Ok(if text.is_ascii() { text } else { format!("\u{feff}{text}") })
+    Ok(if text.is_ascii() { text } else { format!("{}{text}", cairn_types::text::BOM) })
 }
 
 /// Formats a number rounded to nine decimals, which hides floating-point noise.

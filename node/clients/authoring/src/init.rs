@@ -14,6 +14,7 @@ use cairn_ruleset::import;
 use cairn_ruleset::lang::Source;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::text::shell_word;
 use serde::Serialize;
 
 use super::import::write;
@@ -121,7 +122,11 @@ fn watch_command(name: &str, folder: &str) -> String {
 /// Quotes a path for a printed command.
 fn quoted(path: &Path) -> String {
     let path_arg = cairn_platform::with_slashes(path);
-    if path_arg.contains(' ') { format!("{path_arg:?}") } else { path_arg }
+    match shell_word(&path_arg) {
+        // `cmd.exe` knows only double quotes, which no Windows path contains.
+        word if cfg!(windows) && word != path_arg => format!("\"{path_arg}\""),
+        word => word.into_owned(),
+    }
 }
 
 /// Fails if the folder is not empty. Ignores hidden files, because a new repository has some.

@@ -28,6 +28,7 @@ pub mod explain;
 pub mod export;
 pub mod fmt;
 mod follow;
+pub mod git;
 pub mod github;
 pub mod import;
 pub mod init;

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use cairn_cli::output;
 use cairn_types::text::plural;
 
 use super::compile::Compilation;
+use super::git::Git;
 
 /// Prints the warning, if it applies. Git runs only if the content has a CRLF.
 pub(super) fn warn(compiled: &Compilation) {
@@ -35,12 +35,8 @@ pub(super) fn warn(compiled: &Compilation) {
 
 /// The converted files below a folder; none without Git or outside a repository.
 fn converted_files(folder: &Path) -> Vec<PathBuf> {
-    let mut git = Command::new("git");
-    // Disable fsmonitor, through which a repository's configuration could run any program.
-    git.args(["-c", "core.fsmonitor=", "ls-files", "--eol", "-z"]).current_dir(folder);
-    let listing = git.output().map(|output| output.stdout).unwrap_or_default();
-    let listing = String::from_utf8_lossy(&listing);
-    listing.split('\0').filter_map(converted_name).map(|name| folder.join(name)).collect()
+    let listing = Git::reader(folder, "ls-files --eol -z").items().unwrap_or_default();
+    listing.iter().filter_map(|entry| converted_name(entry)).map(|name| folder.join(name)).collect()
 }
 
 /// The name in an entry of `git ls-files --eol`, if the file has CRLF only in this checkout.

@@ -5,9 +5,14 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use cairn_ruleset::lang::{self, Code, Diagnostic, Problems, Severity, Source, Span};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use crate::diagnostics;
+
+/// The characters that are escaped in the path of a URI.
+const ESCAPED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 type Paths = BTreeMap<String, PathBuf>;
 
@@ -147,14 +152,7 @@ fn uri(path: &Path) -> String {
         Some((drive, rest)) if path.is_absolute() => (format!("file:///{drive}:"), rest),
         _ => (String::new(), text),
     };
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'/' | b'-' | b'.' | b'_' | b'~' => {
-                uri.push(char::from(byte));
-            }
-            _ => uri.push_str(&format!("%{byte:02X}")),
-        }
-    }
+    uri.extend(utf8_percent_encode(text, ESCAPED));
     uri
 }
 

@@ -32,7 +32,6 @@ use serde_json::value::RawValue;
 
 use self::text::{exclusion_notes, sheet, show};
 use super::condition_args::ConditionArgs;
-use super::eval::decode_text;
 use super::export::odds::Terms;
 use super::version::Version;
 
@@ -427,7 +426,8 @@ fn read_values(
     if bytes.len() as u64 > VALUES_BYTES_MAX {
         return Err(invalid(format!("more than {VALUES_BYTES_MAX} bytes")));
     }
-    let text = decode_text(bytes).map_err(|error| invalid(error.to_string()))?;
+    let text =
+        cairn_ruleset::encoding::unicode(&bytes).map_err(|error| invalid(error.to_string()))?;
     let prices: BTreeMap<String, Box<RawValue>> =
         serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     let items: Vec<&str> = rows.iter().map(|row| item(image, *row)).collect();

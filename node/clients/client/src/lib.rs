@@ -30,7 +30,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
-use cairn_control::admission;
 use cairn_trust::key_auth::KeyClient;
 use cairn_trust::tls::HttpsClient;
 use cairn_types::exit::Exit;
@@ -277,29 +276,21 @@ impl ApiResponse {
             (_, status) if status.is_client_error() => Exit::Usage,
             _ => Exit::Internal,
         };
-        // An agent before 0.9 says so only in words.
-        let needs_approval =
-            problem.needs_approval || problem.detail.contains(admission::approval::REQUIRED);
         let message = match problem.detail.is_empty() {
             true => problem.title,
             false => format!("{}: {}", problem.title, sanitize(&problem.detail)),
         };
-        Err(Failure { hint: problem.hint, needs_approval, ..Failure::new(exit, message) })
+        let (hint, needs_approval) = (problem.hint, problem.needs_approval);
+        Err(Failure { hint, needs_approval, ..Failure::new(exit, message) })
     }
 }
 
 /// Percent-encodes everything except the unreserved URI characters.
 pub fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => {
-                escaped.push(char::from(byte));
-            }
-            _ => escaped.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    escaped
+    use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+    const ESCAPED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ pub const BODY_BYTES_MAX: usize = 1 << 20;
 /// # Errors
 /// 400 with the field, the line and the column.
 pub fn from_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, Problem> {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let bytes = crate::text::bytes_without_bom(bytes);
     // Tracking the field path costs more than parsing, so only invalid input is parsed again with it.
     if let Ok(Ok(value)) = str::from_utf8(bytes).map(serde_json::from_str) {
         return Ok(value);

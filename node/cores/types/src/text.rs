@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::io;
 
+pub use cairn_bundle::bom::{BOM, bytes_without_bom, without_bom};
 use unicode_width::UnicodeWidthStr as _;
 
 /// Escapes untrusted text, such as a reason, name or topic, for use within a line.
@@ -115,19 +116,19 @@ pub fn with_sources(error: &dyn std::error::Error) -> String {
     text
 }
 
+/// Quotes a word if a POSIX shell would split or expand it.
+#[must_use]
+pub fn shell_word(word: &str) -> Cow<'_, str> {
+    // A NUL, which output escapes anyway, is the only cause of an error.
+    shlex::Quoter::new().allow_nul(true).quote(word).unwrap_or_default()
+}
+
 /// Formats the arguments as a shell-quoted `cairn` command.
 #[must_use]
 pub fn shell_command(args: &[String]) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_=./:,%@+".contains(c);
-    let quoted = |arg: &String| {
-        if !arg.is_empty() && arg.chars().all(is_plain) {
-            return arg.clone();
-        }
-        let (flag, value) = match arg.split_once('=').filter(|_| arg.starts_with("--")) {
-            Some((flag, value)) => (format!("{flag}="), value),
-            None => (String::new(), arg.as_str()),
-        };
-        format!("{flag}'{}'", value.replace('\'', r"'\''"))
+    let quoted = |arg: &String| match arg.split_once('=').filter(|_| arg.starts_with("--")) {
+        Some((flag, value)) => format!("{}={}", shell_word(flag), shell_word(value)),
+        None => shell_word(arg).into_owned(),
     };
     let args = args.iter().map(quoted).collect::<Vec<_>>().join(" ");
     format!("cairn {args}")

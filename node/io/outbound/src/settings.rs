@@ -99,6 +99,6 @@ impl Table {
         if text.len() as u64 > SECRET_BYTES_MAX {
             return Err(self.error(format!("`{key}`: {path} is over {SECRET_BYTES_MAX} bytes")));
         }
-        Ok(Some(text.trim_start_matches('\u{feff}').trim().to_owned()))
+        Ok(Some(cairn_types::text::without_bom(&text).trim().to_owned()))
     }
 }

@@ -92,7 +92,7 @@ impl JoinString {
     /// Parses a string and verifies its key list. Ignores a byte order mark and all whitespace, so that a
     /// string survives line wrapping.
     pub fn decode(text: &str) -> Result<JoinString, JoinStringError> {
-        let parts = text.trim_start_matches('\u{feff}').split_whitespace();
+        let parts = cairn_types::text::without_bom(text).split_whitespace();
         let text = Zeroizing::new(parts.collect::<String>());
         let rest = text.strip_prefix(PREFIX).ok_or(JoinStringError::Missing)?;
         let (format, encoded) = rest.split_once('.').ok_or(JoinStringError::Checksum)?;

@@ -101,7 +101,7 @@ mod tests {
                 ("bake", "5m"),
                 reason,
             ],
-            r"rollout 1.4.2 --steps=10%,100% --bake=5m --from=2.0.0 --reason='it'\''s late'",
+            r#"rollout 1.4.2 --steps='10%,100%' --bake=5m --from=2.0.0 --reason="it's late""#,
         );
         let at_once = [("version", "1.4.2"), ("how", "once"), ("steps", "10%"), ("reason", "x")];
         check(Action::Release, &at_once, "rollout 1.4.2 --from=2.0.0 --reason=x");
@@ -110,7 +110,7 @@ mod tests {
         check(
             Action::Release,
             &empty,
-            "rollout 1.4.2 --steps=10%,50%,100% --bake=5m --from=2.0.0 --reason=x",
+            "rollout 1.4.2 --steps='10%,50%,100%' --bake=5m --from=2.0.0 --reason=x",
         );
         check(
             Action::Rollback,

@@ -12,7 +12,7 @@ use cairn_ruleset::ir::Program;
 use cairn_sources::Overlooked;
 use cairn_types::duration::show;
 use cairn_types::failure::Failure;
-use cairn_types::text::{plural, sanitize};
+use cairn_types::text::{plural, sanitize, shell_word};
 use serde_json::{Value, json};
 
 use super::Options;
@@ -154,14 +154,6 @@ fn text(step: &Step<'_>) -> String {
         Step::Stopped { took, state: None } => {
             format!("stopped    in {}, nothing left behind", show(*took))
         }
-    }
-}
-
-/// Quotes a path if a shell would split or expand it.
-fn shell_word(path: &str) -> String {
-    match path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c)) {
-        true => path.to_owned(),
-        false => format!("'{}'", path.replace('\'', r"'\''")),
     }
 }
 

@@ -65,7 +65,7 @@ impl KeyDirectory {
         let secrets = ClusterSecrets::parse(file, &cluster_key).map_err(failed)?;
         let file = path.join(RECORD_FILE);
         let record = files::read_text(&file)?
-            .map(|text| serde_json::from_str::<FleetRecord>(text.trim_start_matches('\u{feff}')))
+            .map(|text| serde_json::from_str::<FleetRecord>(cairn_types::text::without_bom(&text)))
             .transpose()
             .map_err(|error| files::failure("read", &file, &error.into()))?;
         Ok(KeyDirectory { path: path.to_owned(), keyring, record, cluster_key, secrets })

@@ -36,7 +36,7 @@ impl SettingsFile {
             let in_file = all.filter(|setting| setting.origin == Origin::File);
             values.extend(in_file.map(|setting| (setting.key, setting.values)));
         }
-        let kept = original.as_deref().unwrap_or_default().trim_start_matches('\u{feff}').into();
+        let kept = cairn_types::text::without_bom(original.as_deref().unwrap_or_default()).into();
         Ok(SettingsFile { path: path.to_owned(), original, kept, added: String::new(), values })
     }
 

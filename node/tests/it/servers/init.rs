@@ -68,6 +68,18 @@ fn the_rule_set_is_named_after_its_folder() {
 }
 
 #[test]
+fn the_printed_command_works_for_any_folder() {
+    let home = home();
+    for folder in ["plain", "R&D", "Jo's $5 game", "a;b (old)", "игра"] {
+        let init = Cli::new(CAIRN).dir(home.path().join("work")).env("HOME", home.path());
+        let printed = init.run(&["init", folder]).ok().stdout;
+        let command = printed.lines().find(|line| line.contains("cairn test ")).unwrap();
+        assert_eq!(command.ends_with(folder), folder == "plain", "{command}");
+        shell(home.path(), command).ok();
+    }
+}
+
+#[test]
 fn only_an_empty_folder_is_written_to() {
     let home = home();
     let home = home.path();

@@ -14,7 +14,7 @@ use crate::bundle_error::BundleError;
 use crate::inclusion;
 use crate::manifest::{FragmentEntry, FragmentKind, Manifest};
 
-/// Added to [`Manifest::language`] in a bundle with content, which releases before 0.5 then reject as too new.
+/// Added to [`Manifest::language`] in a bundle with content.
 pub const LANGUAGE_OFFSET: u32 = 1_000;
 /// Feature bits, which add that multiple of [`LANGUAGE_OFFSET`] again, so that agents without the feature
 /// reject the bundle. Images have no offset: their format decides which SDKs load them.

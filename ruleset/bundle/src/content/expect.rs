@@ -65,6 +65,6 @@ impl Table<'_> {
 }
 
 fn has_type_name(ty: &CellType, name: &str) -> bool {
-    let item = name.strip_prefix("list(").and_then(|rest| rest.strip_suffix(')'));
+    let item = name.strip_circumfix("list(", ')');
     ty.is_list == item.is_some() && ty.kind.name() == item.unwrap_or(name)
 }

@@ -133,8 +133,8 @@ pub(super) fn hash_parts(parts: &[KeyPart<'_>]) -> u64 {
 
 #[inline]
 fn mix(state: u64, word: u64) -> u64 {
-    let product = u128::from(state ^ word ^ 0x243f_6a88_85a3_08d3) * 0x9e37_79b9_7f4a_7c15;
-    (product >> 64) as u64 ^ product as u64
+    let (low, high) = (state ^ word ^ 0x243f_6a88_85a3_08d3).carrying_mul(0x9e37_79b9_7f4a_7c15, 0);
+    high ^ low
 }
 
 #[inline]

@@ -1,7 +1,7 @@
 //! A version's content: plain files, data tables, and parameters of type text or list.
 //!
 //! Content is one byte stream. A bundle carries it as [chunks](chunk), and an image has it after its
-//! last section, where readers use it in place and SDKs before 0.5 ignore it.
+//! last section, where readers use it in place.
 //!
 //! | bytes | content |
 //! |---|---|
@@ -15,8 +15,8 @@
 //! No part holds another part's offset, so an edit changes only nearby bytes and at most one length in the
 //! catalog. [`Draft`] writes the stream; [`Content`] reads it.
 //!
-//! A version with templates has one more file, `.cairn-templates`, with their paths, one per line. SDK 0.5
-//! would reject a new field in the catalog, but accepts this. [`Content`] does not list it. [`targeting`] is
+//! A version with templates has one more file, `.cairn-templates`, with their paths, one per line.
+//! [`Content`] does not list it. [`targeting`] is
 //! stored likewise, in `.cairn-targeting`.
 
 mod catalog;

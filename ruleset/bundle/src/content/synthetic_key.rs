@@ -1,6 +1,6 @@
 //! The key of a table that has several key columns, or none.
 //!
-//! Such a table stores its key in an extra, last column, so that SDK 0.5 reads it like any other table. The
+//! Such a table stores its key in an extra, last column, so that it is read like any other table. The
 //! column's name is in parentheses, which no declared name can have.
 //!
 //! | declared key | name | `doc` | cells |

@@ -36,7 +36,7 @@ pub const IMAGE_FORMAT: u32 = 3;
 pub const IMAGE_FORMAT_IDS: u32 = 4;
 /// Version of the format with [extended](crate::ir::TableDef::is_extended) loot tables.
 const IMAGE_FORMAT_LOOT: u32 = 5;
-/// Version of the format whose content has [`crate::targeting`], which older SDKs would ignore.
+/// Version of the format whose content has [`crate::targeting`].
 pub const IMAGE_FORMAT_TARGETING: u32 = 6;
 /// Version of the format with [monthly](crate::schedule::is_monthly) timers, with or without targeting.
 const IMAGE_FORMAT_MONTHLY: u32 = 7;

@@ -170,7 +170,7 @@ impl Segment for LootTables {
             actual => return Err(MetaError::Format { what, actual, newest: EXTENDED_LOOT_FORMAT }),
         };
         let malformed = |reason| MetaError::Malformed { what, reason };
-        // Otherwise older agents would roll the same bytes differently, or equal tables have two digests.
+        // Otherwise equal tables would have two digests.
         let is_extended = loot.tables.iter().any(TableDef::is_extended);
         if is_extended != (format == EXTENDED_LOOT_FORMAT) {
             return Err(malformed(format!("its tables do not belong in format {format}")));

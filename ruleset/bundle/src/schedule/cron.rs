@@ -52,7 +52,7 @@ pub enum Monthly {
     Last(u32),
 }
 
-/// Whether an expression has a [`Monthly`] element, which releases before 0.9 cannot parse.
+/// Whether an expression has a [`Monthly`] element.
 #[must_use]
 pub fn is_monthly(expression: &str) -> bool {
     let mut fields = expression.split_whitespace().zip(&FIELDS);

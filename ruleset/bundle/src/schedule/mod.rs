@@ -180,7 +180,7 @@ pub fn active_at(ruleset: &str, timer: &TimerDef, now: i64) -> bool {
     Clockwork::new(ruleset, timer).is_ok_and(|clock| clock.active_at(timer.duration_ms, now))
 }
 
-/// Whether a timer uses `#` or `L`. Older SDKs would never activate it, so they must refuse its version.
+/// Whether a timer uses `#` or `L`. Its version then has its own image format.
 #[must_use]
 pub fn is_monthly(timer: &TimerDef) -> bool {
     matches!(&timer.schedule, Schedule::Cron { expression, .. } if cron::is_monthly(expression))

@@ -24,7 +24,7 @@ const BACKUP_ENDINGS: [&str; 5] = [".bak", ".orig", ".save", ".kate-swp", "___jb
 fn originals(name: &str) -> impl Iterator<Item = &str> {
     let is_swap = |(stem, end): &(&str, &str)| stem.starts_with('.') && end.chars().count() == 1;
     let swapped = name.rsplit_once(".sw").filter(is_swap).map(|(stem, _)| [&stem[1..], stem]);
-    let saved = name.strip_prefix('#').and_then(|rest| rest.strip_suffix('#'));
+    let saved = name.strip_circumfix('#', '#');
     let all = swapped.into_iter().flatten().chain(saved).chain(name.strip_suffix('~'));
     all.filter(|original| !original.is_empty())
 }

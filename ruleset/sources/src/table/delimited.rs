@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use cairn_ruleset::data::{CellKind, Grid, Layout, Problem, TableSource};
 
-use super::Decoded;
+use super::{Decoded, decode};
 
 /// The possible separators, in order of preference.
-const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
+pub const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 /// The number of rows from which the separator is chosen.
 const SAMPLE_ROWS: usize = 200;
 
@@ -62,7 +62,7 @@ pub(super) fn parse(
         ),
     };
     let (mut grid, outcome) = split(source, body, (separator, is_lenient), line, usize::MAX);
-    if let Some(encoding) = decoded.guessed {
+    if let Some(encoding) = decoded.guessed() {
         grid.set_guessed_encoding(encoding);
     }
     outcome.map(|()| grid)
@@ -138,6 +138,60 @@ fn split(
         line += 1;
     }
     (grid, Ok(()))
+}
+
+/// A row as it is written.
+#[derive(Clone, Debug)]
+pub struct WrittenRow<'a> {
+    /// At least one.
+    pub cells: Vec<WrittenCell<'a>>,
+    /// The number of its first line.
+    pub line: usize,
+}
+
+/// A cell as it is written.
+#[derive(Clone, Debug)]
+pub struct WrittenCell<'a> {
+    /// With its quotes.
+    pub bytes: &'a [u8],
+    /// Without its quotes.
+    pub text: String,
+}
+
+/// Splits a file in any encoding that extends ASCII, so that it can be written again with the same cells. Malformed
+/// quotes make the rest of their line one cell, as in a disabled row. `None` if a cell is not text.
+#[must_use]
+pub fn written_rows(bytes: &[u8], separator: char) -> Option<Vec<WrittenRow<'_>>> {
+    // Only ASCII has a meaning for the syntax, and each byte keeps its offset.
+    let syntax = String::from_iter(bytes.iter().map(|byte| match byte {
+        b'\r' => '\n',
+        0x80.. => '?',
+        _ => char::from(*byte),
+    }));
+    let (mut rows, mut at, mut line) = (Vec::new(), 0, 1);
+    while at < bytes.len() {
+        let mut row = WrittenRow { cells: Vec::new(), line };
+        loop {
+            let rest = &syntax[at..];
+            let end = at
+                + match field(rest, separator) {
+                    Some((_, after)) => rest.len() - after.len(),
+                    None => rest.find('\n').unwrap_or(rest.len()),
+                };
+            let written = decode(&bytes[at..end], None)?.text;
+            let whole = field(&written, separator).filter(|(_, after)| after.is_empty());
+            let text = whole.map_or_else(|| written.to_string(), |(text, _)| text.into_owned());
+            line += text.matches('\n').count();
+            row.cells.push(WrittenCell { bytes: &bytes[at..end], text });
+            at = end + 1 + usize::from(bytes[end..].starts_with(b"\r\n"));
+            if !syntax[end..].starts_with(separator) {
+                break;
+            }
+        }
+        rows.push(row);
+        line += 1;
+    }
+    Some(rows)
 }
 
 /// Skips the remaining fields of a disabled row. It may be prose, so a stray quotation mark ends at its line.

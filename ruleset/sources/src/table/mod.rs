@@ -11,8 +11,11 @@ mod workbook;
 use cairn_ruleset::data::{Grid, Layout, Problem, SOURCE_BYTES_MAX, TableSource};
 use cairn_ruleset::import;
 
+#[doc(inline)]
+pub use cairn_ruleset::encoding::{Decoded, decode};
 pub use delimited::delimited;
-pub use encoding::{Decoded, decode};
+#[doc(hidden)]
+pub use delimited::{SEPARATORS, WrittenCell, WrittenRow, written_rows};
 pub use workbook::{is_workbook, workbook, workbook_and_skipped};
 
 /// Parses a table source. The extension of `file` distinguishes JSON and YAML from delimited text. `sheet`
@@ -66,7 +69,7 @@ pub fn parse_with(source: &TableSource, bytes: &[u8]) -> Result<Grid, Problem> {
     }
     match decode(bytes, None) {
         Some(text) if !is_records => delimited::parse(source, &text, &|_| 0, false),
-        Some(text) if text.guessed.is_none() => import::records_with(source, &text.text),
+        Some(text) if text.guessed().is_none() => import::records_with(source, &text.text),
         _ => {
             Err(Problem::error(file, "the file is not valid UTF-8 or UTF-16")
                 .help("save it as UTF-8"))

@@ -147,7 +147,7 @@ mod tests {
             let mutant =
                 source(START.as_bytes(), 2_048, seed, &mut |bytes, max| rng.flip(bytes, max));
             assert!(mutant.len() <= 2_048);
-            let text = String::from_utf8_lossy(&mutant).into_owned();
+            let text = String::from_utf8_lossy_owned(mutant);
             let changed = text != START;
             let checked = lang::check(&[Source { name: "f.rules.hcl".into(), text }]);
             compiled += u32::from(changed && checked.program.is_some());

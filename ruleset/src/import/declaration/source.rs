@@ -24,7 +24,7 @@ pub fn records_path(file: &str, text: &str) -> Result<Vec<String>, Problem> {
         "yaml" | "yml" => false,
         _ => return Ok(Vec::new()),
     };
-    let branches = outline(is_json, text.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let branches = outline(is_json, cairn_bundle::bom::without_bom(text)).unwrap_or_default();
     let is_wrapper = |root: &&Branch| root.path.is_empty() && root.children <= WRAPPER_KEYS_MAX;
     let Some(root) = branches.iter().find(is_wrapper) else { return Ok(Vec::new()) };
     let is_under = |branch: &Branch, names: &[&str]| {

@@ -123,7 +123,7 @@ fn unescape(text: &str) -> Option<String> {
 
 fn scalar(text: &str, kind: Kind) -> Value {
     let quoted = ['"', '\''].into_iter().find_map(|quote| {
-        text.strip_prefix(quote)?.strip_suffix(quote).filter(|inner| !inner.contains(quote))
+        text.strip_circumfix(quote, quote).filter(|inner| !inner.contains(quote))
     });
     match (kind, quoted) {
         (Kind::Ini, Some(text)) => Value::Text(text.to_owned()),

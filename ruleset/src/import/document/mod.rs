@@ -52,7 +52,7 @@ impl Document {
 
     /// Parses JSON, TOML, `.properties` or INI according to the file extension, and otherwise YAML.
     pub(super) fn by_extension(path: &str, text: &str) -> Result<Document, DocumentError> {
-        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let text = cairn_bundle::bom::without_bom(text);
         let extension = path.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
         match extension.as_str() {
             "json" | "jsonc" | "json5" => Document::json(path, text),
@@ -73,7 +73,7 @@ impl Document {
     /// [`DocumentError`] for an unknown format, at the first syntax error, or past a limit.
     pub(super) fn detect(path: &str, text: &str) -> Result<Document, DocumentError> {
         let extension = path.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
-        Document::new(path, detect::read(&extension, text.trim_start_matches('\u{feff}')))
+        Document::new(path, detect::read(&extension, cairn_bundle::bom::without_bom(text)))
     }
 
     fn read(

@@ -327,7 +327,7 @@ impl Reader<'_> {
 
     fn param(&mut self, node: &Node, name: String) -> Option<Action> {
         let ty = self.text(node, "type").unwrap_or_default();
-        let item = ty.strip_prefix("list(").and_then(|rest| rest.strip_suffix(')'));
+        let item = ty.strip_circumfix("list(", ')');
         let is_list = item.is_some();
         let ty = match item.unwrap_or(&ty) {
             "bool" => Ty::Bool,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use strsim::osa_distance;
+
 use crate::lang::Span;
 use crate::lang::limits::NAME_BYTES_MAX;
 
@@ -133,9 +135,7 @@ pub(crate) fn similar<'n>(word: &str, candidates: impl Iterator<Item = &'n str>)
     let count = |text: &str| text.bytes().filter(|byte| *byte != b'_').count();
     candidates
         .filter(|candidate| count(candidate).abs_diff(own.len()) <= allowed)
-        .map(|candidate| {
-            (edit_distance(own.as_bytes(), letters(candidate).as_bytes(), allowed), candidate)
-        })
+        .map(|candidate| (osa_distance(&own, &letters(candidate)), candidate))
         .filter(|(distance, _)| *distance <= allowed)
         .min()
         .map(|(_, candidate)| candidate.to_owned())
@@ -150,36 +150,7 @@ pub(crate) fn is_typo(word: &str, target: &str) -> bool {
         bytes
     };
     let plausible = word.bytes().next() == target.bytes().next() || sorted(word) == sorted(target);
-    word.len() <= target.len() + 1
-        && plausible
-        && edit_distance(word.as_bytes(), target.as_bytes(), 1) == 1
-}
-
-/// Returns the Damerau-Levenshtein distance, or any value above `limit` if the distance exceeds it.
-fn edit_distance(left: &[u8], right: &[u8], limit: usize) -> usize {
-    let mut above: Vec<usize> = (0..=right.len()).collect();
-    let (mut before, mut line) = (above.clone(), above.clone());
-    for (row, a) in left.iter().enumerate() {
-        line.clear();
-        line.push(row + 1);
-        for (column, b) in right.iter().enumerate() {
-            let mut best = (above[column] + usize::from(a != b))
-                .min(above[column + 1] + 1)
-                .min(line[column] + 1);
-            if row > 0 && column > 0 && *a == right[column - 1] && left[row - 1] == *b {
-                best = best.min(before[column - 1] + 1);
-            }
-            line.push(best);
-        }
-        // Exit early: no row can have a smaller minimum than both preceding rows.
-        let near = |row: &[usize]| row.iter().any(|distance| *distance <= limit);
-        if !near(&above) && !near(&line) {
-            return limit + 1;
-        }
-        std::mem::swap(&mut before, &mut above);
-        std::mem::swap(&mut above, &mut line);
-    }
-    above.last().copied().unwrap_or(0)
+    word.len() <= target.len() + 1 && plausible && osa_distance(word, target) == 1
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::lang::Code;
 use crate::lang::limits::{NAME_BYTES_MAX, STRING_BYTES_MAX};
 use crate::scope::is_hidden;
 
-/// Ignored at the start of a file.
+/// Ignored at the start of a file. HCL permits only one.
 pub(crate) const BYTE_ORDER_MARK: char = '\u{feff}';
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -198,7 +198,8 @@ fn text_files_have_a_unified_diff_and_others_a_size() {
 fn files_in_other_encodings_have_a_diff() {
     let folder = |bytes: &[u8]| Folder::new().with("config/n", bytes);
     for (old, new, encoding) in [
-        (&b"\xe91\n"[..], &b"\xe92\n"[..], "Latin-1 (assumed)"),
+        (&b"\xe91\n"[..], &b"\xe92\n"[..], "windows-1252 (assumed)"),
+        ("\u{feff}é1\n".as_bytes(), "\u{feff}é2\n".as_bytes(), "UTF-8 with BOM"),
         (b"\xff\xfe\xe9\x001\0\n\0", b"\xff\xfe\xe9\x002\0\n\0", "UTF-16LE"),
         (b"\0\xe9\x001\0\n", b"\0\xe9\x002\0\n", "UTF-16BE without BOM"),
     ] {
@@ -208,6 +209,14 @@ fn files_in_other_encodings_have_a_diff() {
         let expected = ["Changed config/n: no lines changed", &detail];
         check(&folder(old), &folder("é1\n".as_bytes()), &expected);
     }
+}
+
+#[test]
+fn a_windows_euro_sign_is_shown() {
+    let [old, new] =
+        [b"5 \x80\n", b"6 \x80\n"].map(|bytes| Folder::new().with("config/n", &bytes[..]));
+    let title = "Changed config/n: 1 line added, 1 line removed";
+    check(&old, &new, &[title, "@@ -1,1 +1,1 @@", "-5 €", "+6 €"]);
 }
 
 #[test]

@@ -9,7 +9,7 @@ const COMMENTS_HELP: &str = "remove it, or list the file in `json_comments`";
 
 /// Accepts comments and trailing commas, which are common in game files.
 pub fn read(text: &str, tree: &mut Tree) -> Result<(), Finding> {
-    parse(text.strip_prefix('\u{feff}').unwrap_or(text), true, tree)
+    parse(cairn_bundle::bom::without_bom(text), true, tree)
 }
 
 pub(crate) fn parse(text: &str, allows_comments: bool, tree: &mut Tree) -> Result<(), Finding> {

@@ -120,7 +120,7 @@ async fn helm_never_brings_back_what_on_call_removed() -> Result<()> {
     ensure!(env.upgrade(failing_fix, &[&guarded[..], &[FAILS]].concat()).await.is_err());
     env.expect_stalled("Superseded", "stays on 1.0.0").await?;
     let message = env.status("{.status.conditions[0].message}").await?;
-    let command = "`cairn rollout 2.0.0 --channel=treasure_hunt/prod --steps=100% --bake=1s";
+    let command = "`cairn rollout 2.0.0 --channel=treasure_hunt/prod --steps='100%' --bake=1s";
     ensure!(message.contains(command), "{message}");
 
     // An override hides the fix, whose release begins when the override is removed.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use cairn_cli::flags::suggest_rules;
 use cairn_cli::output;
 use cairn_client::Client;
+use cairn_ruleset::encoding::{LineError, unicode_lines};
 use cairn_runtime::live::Live;
 use cairn_types::body::BODY_BYTES_MAX;
 use cairn_types::evaluate::{BatchResponse, REQUESTS_COUNT_MAX, Refusal, batch_items};
@@ -83,15 +84,17 @@ impl LineErrors {
 /// # Errors
 /// Reports the first rejected line after all lines are processed. Invalid JSON or the failure of a whole
 /// batch aborts the run; earlier batches have already been printed.
-pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Result<(), Failure> {
+pub(super) async fn run(evaluator: &Evaluator<'_>, input: impl BufRead) -> Result<(), Failure> {
     let live = match evaluator {
         Evaluator::Folder(dir) => Some(version::load(dir, true)?),
         Evaluator::Agent(..) => None,
     };
     let mut batch = Batch::default();
-    let (mut reader, mut errors) = (lines, LineErrors::default());
-    for number in 1_u64.. {
-        let Some(text) = read_line(&mut reader, number)? else { break };
+    let mut errors = LineErrors::default();
+    let lines = unicode_lines(input, CONTEXT_BYTES_MAX)
+        .map_err(|error| unreadable(1, &LineError::Io(error)))?;
+    for (number, line) in (1_u64..).zip(lines) {
+        let text = line.map_err(|error| unreadable(number, &error))?;
         if text.trim().is_empty() {
             continue;
         }
@@ -110,26 +113,12 @@ pub(super) async fn run(evaluator: &Evaluator<'_>, lines: impl BufRead) -> Resul
     errors.into_result()
 }
 
-fn read_line(reader: &mut impl BufRead, number: u64) -> Result<Option<String>, Failure> {
-    let mut bytes = Vec::new();
-    let read = std::io::Read::take(&mut *reader, CONTEXT_BYTES_MAX + 1)
-        .read_until(b'\n', &mut bytes)
-        .map_err(|error| Failure::usage(format!("cannot read line {number}: {error}")))?;
-    if read as u64 > CONTEXT_BYTES_MAX {
-        return Err(Failure::usage(format!(
-            "line {number} is longer than {CONTEXT_BYTES_MAX} bytes"
-        )));
+fn unreadable(number: u64, error: &LineError) -> Failure {
+    let failure = Failure::usage(format!("line {number} {error}"));
+    match error {
+        LineError::Invalid(_) => failure.hint("save the file as UTF-8"),
+        LineError::Io(_) | LineError::TooLong(_) => failure,
     }
-    if read == 0 {
-        return Ok(None);
-    }
-    let text = String::from_utf8(bytes).map_err(|error| {
-        let at = error.utf8_error().valid_up_to();
-        Failure::usage(format!("line {number} is not UTF-8 at byte {at}"))
-            .hint("save the file as UTF-8")
-    })?;
-    // Some editors begin a file with a byte order mark.
-    Ok(Some(text.trim_start_matches('\u{feff}').to_owned()))
 }
 
 async fn flush(

@@ -7,6 +7,7 @@ use cairn_cli::flags::{ChannelArgs, NodeArgs, suggest_rules};
 use cairn_cli::output::{self, Format};
 use cairn_merkle::Digest;
 use cairn_ruleset::calendar::TimeZone;
+use cairn_ruleset::encoding;
 use cairn_runtime::live::EvalRequest;
 use cairn_types::bits;
 use cairn_types::body::from_json;
@@ -265,22 +266,7 @@ fn read_bounded(from: impl Read) -> std::io::Result<String> {
     if bytes.len() as u64 > CONTEXT_BYTES_MAX {
         return Err(std::io::Error::other(format!("longer than {CONTEXT_BYTES_MAX} bytes")));
     }
-    decode_text(bytes)
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark (BOM). Strips the BOM.
-pub(super) fn decode_text(bytes: Vec<u8>) -> std::io::Result<String> {
-    let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = bytes.as_chunks().0.iter().map(|&pair| unit(pair));
-        char::decode_utf16(units).collect::<Result<String, _>>().ok()
-    };
-    let text = match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] if rest.len() % 2 == 0 => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] if rest.len() % 2 == 0 => wide(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
-        _ => String::from_utf8(bytes).ok(),
-    };
-    text.ok_or_else(|| std::io::Error::other("it is neither UTF-8 nor UTF-16"))
+    Ok(encoding::unicode(&bytes).map_err(std::io::Error::other)?.into_owned())
 }
 
 /// The fields common to agent and local responses.

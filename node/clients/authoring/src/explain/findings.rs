@@ -9,7 +9,7 @@ const ALERTS: &str = include_str!("../../../../../docs/monitoring-reference.md")
 /// Returns the name of each alert, with its severity, condition and action.
 pub(super) fn alerts() -> impl Iterator<Item = (&'static str, [&'static str; 3])> {
     ALERTS.lines().filter_map(|line| {
-        let (name, rest) = line.strip_prefix("| `")?.strip_suffix(" |")?.split_once("` | ")?;
+        let (name, rest) = line.strip_circumfix("| `", " |")?.split_once("` | ")?;
         let cells = Vec::from_iter(rest.split(" | ")).try_into().ok()?;
         name.starts_with("Cairn").then_some((name, cells))
     })
@@ -29,7 +29,7 @@ pub(super) fn alert_page(name: &str) -> Option<(String, String)> {
 /// Returns a finding's cause, and its page in Markdown.
 pub(super) fn page(code: Code) -> Option<(String, String)> {
     let start = format!("| `{}` | ", code.name());
-    let row = MANUAL.lines().find_map(|line| line.strip_prefix(&start)?.strip_suffix(" |"))?;
+    let row = MANUAL.lines().find_map(|line| line.strip_circumfix(&start, " |"))?;
     let (cause, action) = row.split_once(" | ")?;
     let (name, severity, cause) = (code.name(), code.severity().name(), without_links(cause));
     let page = format!(

@@ -11,7 +11,6 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::archive;
-use crate::eval::decode_text;
 
 /// Maximum directory nesting depth.
 const FOLDER_DEPTH_MAX: usize = 32;
@@ -144,23 +143,17 @@ pub(super) fn text(path: &Path, bytes_max: usize) -> Result<String, Failure> {
     decode(path, bytes, bytes_max)
 }
 
-/// Decodes a possibly truncated document as UTF-8, or as UTF-16 with a byte order mark.
+/// Decodes a possibly truncated document as UTF-8 or UTF-16.
 pub(super) fn decode(path: &Path, bytes: Vec<u8>, bytes_max: usize) -> Result<String, Failure> {
     // Truncation may split a character; decode lossily so that the size error is reported.
     if bytes.len() > bytes_max {
-        return Ok(String::from_utf8_lossy(&bytes).into_owned());
+        return Ok(String::from_utf8_lossy_owned(bytes));
     }
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return decode_text(bytes).map_err(|error| {
-            Failure::new(Exit::Findings, format!("{}: {error}", path.display()))
-                .hint("save the file as UTF-8")
-        });
-    }
-    String::from_utf8(bytes).map_err(|error| {
-        let offset = error.utf8_error().valid_up_to();
-        let message = format!("{}: byte {offset} is not UTF-8", path.display());
-        Failure::new(Exit::Findings, message).hint("save the file as UTF-8")
-    })
+    let text = cairn_ruleset::encoding::unicode(&bytes).map_err(|error| {
+        Failure::new(Exit::Findings, format!("{}: {error}", path.display()))
+            .hint("save the file as UTF-8")
+    })?;
+    Ok(text.into_owned())
 }
 
 pub(super) fn unreadable(path: &Path, error: &std::io::Error) -> Failure {

@@ -4,10 +4,10 @@
 
 use cairn_ruleset::lang::Source;
 use cairn_ruleset::lang::raw::{self, RawBlock};
+use cairn_sources::table::{SEPARATORS, WrittenRow as Row, written_rows};
+use cairn_types::text::{BOM, bytes_without_bom};
 
 use super::{BASE, Resolver, THEIRS, Unmergeable, Value, align, changed_side, numbered};
-
-const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// A column of a table's key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,76 +39,36 @@ pub fn key_columns(sources: &[Source], is_file: impl Fn(&str) -> bool) -> Option
     })
 }
 
-struct Row<'a> {
-    /// As written, with their quotes.
-    cells: Vec<&'a [u8]>,
-    line: usize,
+fn texts(row: &Row<'_>) -> Vec<String> {
+    row.cells.iter().map(|cell| cell.text.clone()).collect()
 }
 
-/// Splits a file into rows. A line break or a delimiter between quotes belongs to its cell.
-fn rows(bytes: &[u8], delimiter: u8) -> Vec<Row<'_>> {
-    let (mut all, mut cells, mut start) = (Vec::new(), Vec::new(), 0);
-    let (mut is_quoted, mut line, mut first_line) = (false, 1, 1);
-    for (at, byte) in bytes.iter().copied().enumerate().chain([(bytes.len(), b'\n')]) {
-        line += usize::from(byte == b'\n');
-        // A quote inside an unquoted cell, as in `5" nail`, is text.
-        is_quoted ^= byte == b'"' && bytes[start] == b'"';
-        let is_end = at == bytes.len();
-        if is_end && start == at && cells.is_empty()
-            || is_quoted && !is_end
-            || ![delimiter, b'\n'].contains(&byte)
-        {
-            continue;
-        }
-        let cell = &bytes[start..at];
-        cells.push(if byte == b'\n' { cell.strip_suffix(b"\r").unwrap_or(cell) } else { cell });
-        start = at + 1;
-        if byte == b'\n' {
-            all.push(Row {
-                cells: std::mem::take(&mut cells),
-                line: std::mem::replace(&mut first_line, line),
-            });
-        }
+fn value(row: &Row<'_>) -> Value {
+    Value { text: texts(row).join(" | "), line: row.line }
+}
+
+/// The delimiter, the headings and the positions of the key's columns.
+type Layout = (char, Vec<String>, Vec<usize>);
+
+/// Splits a file at the delimiter that gives the most headings, among them the key's.
+fn read<'a>(bytes: &'a [u8], key: &[KeyColumn]) -> Option<(Layout, Vec<Row<'a>>)> {
+    if bytes.contains(&0) {
+        return None;
     }
-    all
-}
-
-/// Returns a cell without its quotes. Bytes that are not UTF-8 read as Latin-1, so that they stay distinct.
-fn text(cell: &[u8]) -> String {
-    let inner = cell.strip_prefix(b"\"").and_then(|rest| rest.strip_suffix(b"\""));
-    let bytes = inner.unwrap_or(cell);
-    let text = String::from_utf8(bytes.to_vec())
-        .unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect());
-    if inner.is_some() { text.replace("\"\"", "\"") } else { text }
-}
-
-impl Row<'_> {
-    fn texts(&self) -> Vec<String> {
-        self.cells.iter().map(|cell| text(cell)).collect()
-    }
-
-    fn value(&self) -> Value {
-        Value { text: self.texts().join(" | "), line: self.line }
-    }
-}
-
-/// Returns the delimiter, the headings and the positions of the key's columns.
-fn layout(bytes: &[u8], key: &[KeyColumn]) -> Option<(u8, Vec<String>, Vec<usize>)> {
-    let found = DELIMITERS.into_iter().filter_map(|delimiter| {
-        rows(bytes, delimiter)
-            .iter()
-            .map(Row::texts)
-            .filter(|headings| headings.len() > 1)
-            .find_map(|headings| {
+    let found = SEPARATORS.into_iter().filter_map(|delimiter| {
+        let rows = written_rows(bytes_without_bom(bytes), delimiter)?;
+        let layout =
+            rows.iter().filter(|row| row.cells.len() > 1).map(texts).find_map(|headings| {
                 let named = |column: &KeyColumn| {
                     headings.iter().position(|one| one.trim().eq_ignore_ascii_case(&column.heading))
                 };
                 let positions = key.iter().map(|column| column.position.or_else(|| named(column)));
                 let positions = positions.collect::<Option<Vec<usize>>>()?;
                 Some((delimiter, headings, positions))
-            })
+            })?;
+        Some((layout, rows))
     });
-    found.max_by_key(|(_, headings, _)| headings.len())
+    found.max_by_key(|((_, headings, _), _)| headings.len())
 }
 
 /// Merges three contents of a table's source.
@@ -120,32 +80,30 @@ pub fn table(
     key: &[KeyColumn],
     resolver: &mut Resolver,
 ) -> Result<Vec<u8>, Unmergeable> {
-    const BOM: &[u8] = "\u{feff}".as_bytes();
     let refuse = |reason: &str| Unmergeable(reason.to_owned());
     if key.is_empty() {
         return Err(refuse("its rows have no key"));
     }
-    let bodies = files.map(|bytes| bytes.strip_prefix(BOM).unwrap_or(bytes));
-    let layouts = bodies.map(|bytes| layout(bytes, key).filter(|_| !bytes.contains(&0)));
-    let (delimiter, headings, positions) =
-        layouts[BASE].clone().ok_or_else(|| refuse("only CSV and TSV tables are merged by key"))?;
+    let tables = files.map(|bytes| read(bytes, key));
+    let layouts = tables.each_ref().map(|table| table.as_ref().map(|(layout, _)| layout));
+    let (delimiter, headings, positions) = layouts[BASE]
+        .cloned()
+        .ok_or_else(|| refuse("only CSV and TSV tables are merged by key"))?;
     if layouts.iter().any(|one| *one != layouts[BASE]) {
         return Err(refuse("its columns or its delimiter have changed"));
     }
     let row_key = |row: &Row<'_>| {
-        Vec::from_iter(
-            positions
-                .iter()
-                .map(|at| row.cells.get(*at).map(|cell| text(cell)).unwrap_or_default()),
-        )
-        .join(", ")
+        let text = |at: &usize| row.cells.get(*at).map_or("", |cell| cell.text.as_str());
+        Vec::from_iter(positions.iter().map(text)).join(", ")
     };
-    let keyed = bodies
-        .map(|bytes| numbered(rows(bytes, delimiter).into_iter().map(|row| (row_key(&row), row))));
+    let keyed = tables.map(|table| {
+        numbered(table.into_iter().flat_map(|(_, rows)| rows).map(|row| (row_key(&row), row)))
+    });
     let style = |has: fn(&[u8]) -> bool| has(files[changed_side(files.map(has)).unwrap_or(THEIRS)]);
     let newline: &[u8] =
         if style(|bytes| bytes.windows(2).any(|pair| pair == b"\r\n")) { b"\r\n" } else { b"\n" };
-    let mut merged = if style(|bytes| bytes.starts_with(BOM)) { BOM.to_vec() } else { Vec::new() };
+    let mut merged =
+        Vec::from(if style(|bytes| bytes.starts_with(BOM.as_bytes())) { BOM } else { "" });
     for sides in align("its rows", keyed.each_ref().map(Vec::as_slice))? {
         let place = format!(
             "row {}",
@@ -157,18 +115,21 @@ pub fn table(
             {
                 let mut cell = |at: usize| {
                     let all = [base, ours, theirs];
-                    let values =
-                        all.map(|row| Some(Value { text: text(row.cells[at]), line: row.line }));
+                    let values = all.map(|row| {
+                        Some(Value { text: row.cells[at].text.clone(), line: row.line })
+                    });
                     let place = format!("{place}, {}", headings.get(at).map_or("", String::as_str));
-                    all[resolver.side(&place, values)].cells[at]
+                    all[resolver.side(&place, values)].cells[at].bytes
                 };
                 Some(Vec::from_iter((0..base.cells.len()).map(&mut cell)))
             }
-            _ => sides[resolver.side(&place, sides.map(|row| row.map(Row::value)))]
-                .map(|row| row.cells.clone()),
+            _ => sides[resolver.side(&place, sides.map(|row| row.map(value)))]
+                .map(|row| row.cells.iter().map(|cell| cell.bytes).collect()),
         };
         merged.extend(
-            cells.into_iter().flat_map(|cells| [cells.join(&delimiter), newline.to_vec()].concat()),
+            cells
+                .into_iter()
+                .flat_map(|cells| [cells.join(&(delimiter as u8)), newline.to_vec()].concat()),
         );
     }
     Ok(merged)
@@ -208,6 +169,23 @@ mod tests {
         let ours = "\u{feff}id;price\r\n\"a\";2\r\n\"b\";5\r\n";
         let (text, _) = merge([base, ours, "id;price\nb;1\na;7\n"], true).unwrap();
         assert_eq!(text, "\u{feff}id;price\r\na;7\r\nb;5\r\n");
+    }
+
+    #[test]
+    fn cells_keep_their_bytes_in_any_encoding_and_quoting() {
+        let file = |axe: u8, bow: u8| {
+            let mut bytes = b"id;name;price\r\n#off;\"stray;0\r\n".to_vec();
+            bytes.extend(b"\xe4xt; \"5 \x80; \"\"\x81\"\"\" ;".iter().chain(&[axe]));
+            bytes.extend(b"\r\n\xf6xt;\"\x83\x5c\r\n\xc3\xa9\";".iter().chain(&[bow]));
+            [&bytes[..], b"\r\n\r\nend;;\r\n"].concat()
+        };
+        let files = [file(b'1', b'1'), file(b'2', b'1'), file(b'1', b'3')];
+        let key = [KeyColumn { heading: "id".to_owned(), position: None }];
+        let outcome = merged(true, |resolver| {
+            let bytes = table(files.each_ref().map(Vec::as_slice), &key, resolver)?;
+            Ok(bytes.escape_ascii().to_string())
+        });
+        assert_eq!(outcome, Ok((file(b'2', b'3').escape_ascii().to_string(), Vec::new())));
     }
 
     #[test]

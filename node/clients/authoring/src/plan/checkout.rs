@@ -9,6 +9,7 @@ use cairn_ruleset::lang::Options;
 use super::git;
 use crate::compile;
 use crate::eval::Traced;
+use crate::git::Git;
 use crate::version::Version;
 
 /// The location of a version's sources in Git.
@@ -29,12 +30,12 @@ impl Checkout<'_> {
             Checkout::Revision(_) => return false,
         };
         let folder = path.parent().filter(|_| path.is_file()).unwrap_or(&path);
-        let git = |args: &[&str]| git::run(folder, args);
+        let git = |fixed| Git::reader(folder, fixed);
         is_hash(revision)
-            && git(&["ls-tree", head]).is_some_and(|tracked| !tracked.is_empty())
-            && git(&["rev-parse", "--is-shallow-repository"])
-                .is_some_and(|is| is.starts_with(b"false"))
-            && git(&["merge-base", "--is-ancestor", revision, head]).is_none()
+            && git("ls-tree").args([head]).bytes().is_ok_and(|tracked| !tracked.is_empty())
+            && git("rev-parse --is-shallow-repository").text().is_ok_and(|is| is == "false")
+            && (git("merge-base --is-ancestor").args([revision, head]).output())
+                .is_ok_and(|output| output.code != Some(0))
     }
 }
 
@@ -59,19 +60,18 @@ pub fn with_sources(rules: Option<&Path>, version: &Version) -> Option<Version> 
 fn folders_of(ruleset: &str) -> Vec<PathBuf> {
     /// Each costs up to three compilations.
     const FOLDERS_MAX: usize = 4;
-    let git = |folder: &Path, args| String::from_utf8(git::run(folder, args)?).ok();
-    let Some(root) = git(Path::new("."), &["rev-parse", "--show-toplevel"]) else {
+    let Ok(root) = Git::reader(Path::new("."), "rev-parse --show-toplevel").text() else {
         return Vec::new();
     };
-    let root = Path::new(root.trim_end_matches(['\r', '\n']));
-    let tracked = git(root, &["ls-files", "-z"]).unwrap_or_default();
+    let root = Path::new(&root);
+    let tracked = Git::reader(root, "ls-files -z").items().unwrap_or_default();
     let declares = |path: &PathBuf| {
         let text = std::fs::read_to_string(path).unwrap_or_default();
         text.split("ruleset")
             .skip(1)
             .any(|rest| rest.trim_start().starts_with(&format!("\"{ruleset}\"")))
     };
-    let files = tracked.split('\0').filter(|name| name.ends_with(".rules.hcl"));
+    let files = tracked.iter().filter(|name| name.ends_with(".rules.hcl"));
     let files = files.map(|name| root.join(name)).filter(declares);
     files.filter_map(|path| Some(path.parent()?.to_owned())).take(FOLDERS_MAX).collect()
 }

@@ -1,97 +1,97 @@
 //! The test report as JUnit XML: one suite per file, one test case per case.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+use std::io;
+
+use quick_xml::Writer;
+use quick_xml::events::{BytesDecl, BytesText, Event};
 
 use super::{CaseResult, Report};
+
+type Xml = Writer<Vec<u8>>;
 
 /// Renders the XML document, without a trailing newline.
 #[must_use]
 pub fn document(report: &Report<'_>) -> String {
-    let mut suites: BTreeMap<&str, Vec<&CaseResult>> = BTreeMap::new();
-    for result in report.results {
-        suites.entry(&result.location.file).or_default().push(result);
-    }
-    let mut xml = String::from("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n");
-    let _ = writeln!(
-        xml,
-        "<testsuites name=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"0\" time=\"{:.6}\">",
-        escape(report.ruleset),
-        report.results.len(),
-        report.failed(),
-        report.took.as_secs_f64()
-    );
-    for (file, results) in suites {
-        let failed = results.iter().filter(|result| !result.differences.is_empty()).count();
-        let seconds: f64 = results.iter().map(|result| result.took.as_secs_f64()).sum();
-        let _ = writeln!(
-            xml,
-            "  <testsuite name=\"{}\" tests=\"{}\" failures=\"{failed}\" errors=\"0\" skipped=\"0\" time=\"{seconds:.6}\">",
-            escape(file),
-            results.len(),
-        );
-        for result in results {
-            case(result, &mut xml);
-        }
-        xml.push_str("  </testsuite>\n");
-    }
-    xml.push_str("</testsuites>");
-    xml
+    let mut xml = Writer::new_with_indent(Vec::new(), ' ', 2);
+    // Writing into memory does not fail.
+    _ = suites(report, &mut xml);
+    finish(xml)
 }
 
-fn case(result: &CaseResult, xml: &mut String) {
-    let stem = result.location.file.trim_end_matches(".hcl").replace('/', ".");
-    let _ = write!(
-        xml,
-        "    <testcase name=\"{}\" classname=\"{}\" file=\"{}\" line=\"{}\" time=\"{:.6}\"",
-        escape(&result.name),
-        escape(&stem),
-        escape(&result.location.file),
-        result.location.line,
-        result.took.as_secs_f64()
-    );
-    let Some(first) = result.differences.first() else {
-        xml.push_str("/>\n");
-        return;
+/// Characters that XML forbids become U+FFFD.
+fn finish(xml: Xml) -> String {
+    let is_forbidden = |c| {
+        matches!(c, '\0'..='\u{1f}' | '\u{fffe}' | '\u{ffff}') && !matches!(c, '\t' | '\n' | '\r')
     };
+    String::from_utf8_lossy_owned(xml.into_inner()).replace(is_forbidden, "\u{fffd}")
+}
+
+fn suites(report: &Report<'_>, xml: &mut Xml) -> io::Result<()> {
+    let mut files: BTreeMap<&str, Vec<&CaseResult>> = BTreeMap::new();
+    for result in report.results {
+        files.entry(&result.location.file).or_default().push(result);
+    }
+    xml.write_event(Event::Decl(BytesDecl::new("1.0", Some("UTF-8"), None)))?;
+    xml.create_element("testsuites")
+        .with_attributes([
+            ("name", report.ruleset),
+            ("tests", &report.results.len().to_string()),
+            ("failures", &report.failed().to_string()),
+            ("errors", "0"),
+            ("time", &format!("{:.6}", report.took.as_secs_f64())),
+        ])
+        .write_inner_content(|xml| files.iter().try_for_each(|(file, all)| suite(file, all, xml)))
+        .map(drop)
+}
+
+fn suite(file: &str, results: &[&CaseResult], xml: &mut Xml) -> io::Result<()> {
+    let failed = results.iter().filter(|result| !result.differences.is_empty()).count();
+    let seconds: f64 = results.iter().map(|result| result.took.as_secs_f64()).sum();
+    xml.create_element("testsuite")
+        .with_attributes([
+            ("name", file),
+            ("tests", &results.len().to_string()),
+            ("failures", &failed.to_string()),
+            ("errors", "0"),
+            ("skipped", "0"),
+            ("time", &format!("{seconds:.6}")),
+        ])
+        .write_inner_content(|xml| results.iter().try_for_each(|result| case(result, xml)))
+        .map(drop)
+}
+
+fn case(result: &CaseResult, xml: &mut Xml) -> io::Result<()> {
+    let element = xml.create_element("testcase").with_attributes([
+        ("name", result.name.as_str()),
+        ("classname", &result.location.file.trim_end_matches(".hcl").replace('/', ".")),
+        ("file", &result.location.file),
+        ("line", &result.location.line.to_string()),
+        ("time", &format!("{:.6}", result.took.as_secs_f64())),
+    ]);
+    let Some(first) = result.differences.first() else { return element.write_empty().map(drop) };
     let message =
         format!("{}: expected {}, actual {}", first.subject, first.expected, first.actual);
-    let _ = write!(xml, ">\n      <failure message=\"{}\" type=\"difference\">", escape(&message));
-    for d in &result.differences {
-        let line = format!(
-            "{}: {}: expected {}, actual {}\n",
-            d.location, d.subject, d.expected, d.actual
-        );
-        xml.push_str(&escape(&line));
-    }
-    xml.push_str("</failure>\n    </testcase>\n");
-}
-
-/// Escapes text for an attribute or an element. Characters that XML forbids become U+FFFD.
-fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            '\t' | '\n' | '\r' => {
-                let _ = write!(escaped, "&#{};", c as u32);
-            }
-            '\0'..='\u{1f}' | '\u{fffe}' | '\u{ffff}' => escaped.push('\u{fffd}'),
-            c => escaped.push(c),
-        }
-    }
-    escaped
+    let details = String::from_iter(result.differences.iter().map(|d| {
+        format!("{}: {}: expected {}, actual {}\n", d.location, d.subject, d.expected, d.actual)
+    }));
+    let failure = |xml: &mut Xml| {
+        xml.create_element("failure")
+            .with_attributes([("message", message.as_str()), ("type", "difference")])
+            .write_text_content(BytesText::new(&details))
+            .map(drop)
+    };
+    element.write_inner_content(failure).map(drop)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::escape;
+    use super::*;
 
     #[test]
     fn escapes_markup_and_control_characters() {
-        assert_eq!(escape("a\"<b>&\u{1}\n'"), "a&quot;&lt;b&gt;&amp;\u{fffd}&#10;'");
+        let mut xml = Writer::new(Vec::new());
+        xml.create_element("e").with_attribute(("n", "a\"<b>&\u{1}\n")).write_empty().unwrap();
+        assert_eq!(finish(xml), "<e n=\"a&quot;&lt;b&gt;&amp;\u{fffd}&#10;\"/>");
     }
 }

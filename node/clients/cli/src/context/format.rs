@@ -11,7 +11,7 @@ type Fault = (usize, String);
 
 /// The error names the line.
 pub(super) fn parse(text: &str) -> Result<Contexts, String> {
-    let text = text.trim_start_matches('\u{feff}');
+    let text = cairn_types::text::without_bom(text);
     document(text).map_err(|(offset, reason)| {
         let line = 1 + text.bytes().take(offset).filter(|byte| *byte == b'\n').count();
         format!("line {line}: {reason}")

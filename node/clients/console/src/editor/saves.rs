@@ -165,7 +165,7 @@ fn losses(save: &Save) -> Html {
         pre { @for (index, group) in diff.grouped_ops(CONTEXT_LINES).iter().enumerate() {
             @if index > 0 { "  …\n" }
             @for change in group.iter().flat_map(|op| diff.iter_changes(op)) {
-                @let line = change.value().trim_start_matches('\u{feff}').trim_end();
+                @let line = cairn_types::text::without_bom(change.value()).trim_end();
                 @match change.tag() {
                     ChangeTag::Delete => del { "− " (line) },
                     ChangeTag::Insert => ins { "+ " (line) },

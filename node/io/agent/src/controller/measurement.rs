@@ -28,7 +28,7 @@ async fn run(line: &str, query: &Query, timeout: Duration) -> Reading {
         ("CANARIES", canaries.as_str()),
     ];
     let output = cairn_servers::command_output(line, &variables, timeout).await?;
-    let lines = output.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let lines = cairn_types::text::without_bom(&output).lines().map(str::trim);
     let number = |line: &str| {
         line.parse()
             .map_err(|_| format!("the command printed `{line:.QUOTED_CHARS_MAX$}`, not a number"))

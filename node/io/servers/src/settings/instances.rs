@@ -57,7 +57,7 @@ pub(super) fn read(
     if text.len() as u64 > FILE_BYTES_MAX {
         return Err(failed(format!("larger than {FILE_BYTES_MAX} bytes")));
     }
-    let source = Source { path, text: text.trim_start_matches('\u{feff}') };
+    let source = Source { path, text: cairn_types::text::without_bom(&text) };
     let document = DeTable::parse(source.text)
         .map_err(|error| source.error(error.span().unwrap_or_default().start, error.message()))?;
     let top = source.table(document.get_ref());

@@ -132,7 +132,7 @@ impl ClusterSecrets {
 ///
 /// Ignores blank lines, CRLF line endings and a byte order mark, which mail clients and editors may add.
 pub(crate) fn parse_secrets(text: &str) -> Result<Vec<Zeroizing<String>>, String> {
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let text = cairn_types::text::without_bom(text);
     let lines = text.lines().map(str::trim).enumerate();
     let mut lines = lines.filter(|(_, line)| !line.is_empty());
     if lines.next().is_none_or(|(_, line)| line != HEADER) {

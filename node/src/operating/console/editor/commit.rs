@@ -46,5 +46,5 @@ async fn run_once(command: &str, folder: &Path, file: &str, message: &str) -> Re
     log.rewind()
         .and_then(|()| log.take(OUTPUT_BYTES_MAX).read_to_end(&mut output))
         .map_err(io_failed)?;
-    Err(Failure { rendered: Some(String::from_utf8_lossy(&output).into_owned()), ..failed(reason) })
+    Err(Failure { rendered: Some(String::from_utf8_lossy_owned(output)), ..failed(reason) })
 }

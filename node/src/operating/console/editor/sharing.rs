@@ -264,7 +264,7 @@ impl Editor {
             Failure::new(Exit::Conflict, format!("{upstream} has new commits"))
                 .hint("choose Get changes, and review again")
         };
-        pushed?.then_some(()).ok_or_else(behind)
+        pushed?.ok_or_else(behind)
     }
 
     fn commit_chosen(&self, sent: &Fields) -> Result<String, Failure> {

@@ -3,7 +3,6 @@
 //! The checkout changes in only two ways: by a commit, and by a fast-forward to a [merge](merge) that has been
 //! tested. So no interruption leaves a merge in progress or a conflict marker. Every call blocks.
 
-mod command;
 mod merge;
 
 use std::collections::BTreeSet;
@@ -12,9 +11,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 use cairn_authoring::compile::Compilation;
+use cairn_authoring::git::Git;
 use cairn_types::failure::Failure;
 
-use self::command::Git;
 pub(super) use self::merge::Merged;
 
 /// The last line of a commit that a designer has made in the console.

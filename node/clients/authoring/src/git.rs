@@ -17,23 +17,44 @@ const POLL_PERIOD_MAX: Duration = Duration::from_millis(50);
 /// Further error output is not shown.
 const ERROR_BYTES_MAX: u64 = 8 << 10;
 
-pub(super) struct Git {
+/// A Git command that has not run yet.
+#[must_use]
+pub struct Git {
     command: Command,
     name: &'static str,
     input: Vec<u8>,
 }
 
-pub(super) struct Output {
-    pub(super) code: Option<i32>,
-    pub(super) stdout: Vec<u8>,
+/// The result of a command that ended in time.
+pub struct Output {
+    pub code: Option<i32>,
+    pub stdout: Vec<u8>,
     stderr: String,
 }
 
 impl Git {
-    /// `fixed` has the subcommand and its options, separated by spaces.
-    pub(super) fn new(folder: &Path, fixed: &'static str) -> Git {
+    /// Prepares a command that may change the checkout, run its hooks or contact its remote. `fixed` has the
+    /// subcommand and its options, separated by spaces.
+    pub fn new(folder: &Path, fixed: &'static str) -> Git {
+        #[cfg_attr(not(unix), expect(unused_mut, reason = "process groups exist only on Unix"))]
+        let mut git = Git::configured(folder, &[], fixed);
+        // Ctrl-C at the console must not interrupt a change of the checkout.
+        #[cfg(unix)]
+        std::os::unix::process::CommandExt::process_group(&mut git.command, 0);
+        git
+    }
+
+    /// Prepares a command that only reads. It contacts no remote, and runs no program from the configuration.
+    pub fn reader(folder: &Path, fixed: &'static str) -> Git {
+        let mut git = Git::configured(folder, &["core.fsmonitor=", "protocol.allow=never"], fixed);
+        git.command.env("GIT_NO_LAZY_FETCH", "1");
+        git
+    }
+
+    fn configured(folder: &Path, settings: &[&str], fixed: &'static str) -> Git {
         let mut command = Command::new("git");
         command
+            .args(settings.iter().flat_map(|setting| ["-c", setting]))
             .args(["-c", "credential.interactive=false", "--literal-pathspecs"])
             .args(fixed.split(' '));
         // Git then asks neither the terminal nor a program for a password, and OpenSSH asks one that declines.
@@ -41,30 +62,27 @@ impl Git {
             [("GIT_TERMINAL_PROMPT", "0"), ("GIT_ASKPASS", ""), ("GCM_INTERACTIVE", "never")];
         command.envs(no_prompts).env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "false");
         command.env("GIT_OPTIONAL_LOCKS", "0").current_dir(folder);
-        // Ctrl-C at the console must not interrupt a change of the checkout.
-        #[cfg(unix)]
-        std::os::unix::process::CommandExt::process_group(&mut command, 0);
         Git { command, name: fixed.split(' ').next().unwrap_or_default(), input: Vec::new() }
     }
 
     /// Adds arguments. A name that a person chose must follow `--`, or begin with `refs/`.
-    pub(super) fn args(mut self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Git {
+    pub fn args(mut self, args: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Git {
         self.command.args(args);
         self
     }
 
-    pub(super) fn input(self, input: impl Into<Vec<u8>>) -> Git {
+    pub fn input(self, input: impl Into<Vec<u8>>) -> Git {
         Git { input: input.into(), ..self }
     }
 
     /// Uses another index than the checkout's.
-    pub(super) fn index(mut self, file: &Path) -> Git {
+    pub fn index(mut self, file: &Path) -> Git {
         self.command.env("GIT_INDEX_FILE", file);
         self
     }
 
     /// Runs it, whatever its exit code.
-    pub(super) fn output(mut self) -> Result<Output, Failure> {
+    pub fn output(mut self) -> Result<Output, Failure> {
         let timeout =
             if ["fetch", "push"].contains(&self.name) { REMOTE_TIMEOUT } else { LOCAL_TIMEOUT };
         let name = self.name;
@@ -106,28 +124,28 @@ impl Git {
         Ok(Some(Output {
             code: status.code(),
             stdout: out,
-            stderr: String::from_utf8_lossy(&error).into_owned(),
+            stderr: String::from_utf8_lossy_owned(error),
         }))
     }
 
     /// Returns its output. The failure of any other exit code than 0 has Git's own message.
-    pub(super) fn bytes(self) -> Result<Vec<u8>, Failure> {
+    pub fn bytes(self) -> Result<Vec<u8>, Failure> {
         let (name, output) = (self.name, self.output()?);
         if output.code == Some(0) { Ok(output.stdout) } else { Err(output.failure(name)) }
     }
 
-    pub(super) fn text(self) -> Result<String, Failure> {
+    pub fn text(self) -> Result<String, Failure> {
         Ok(String::from_utf8_lossy(&self.bytes()?).trim_end_matches(['\r', '\n']).to_owned())
     }
 
     /// Returns the items of an output in which each ends with a NUL.
-    pub(super) fn items(self) -> Result<Vec<String>, Failure> {
+    pub fn items(self) -> Result<Vec<String>, Failure> {
         Ok(self.text()?.split_terminator('\0').map(str::to_owned).collect())
     }
 }
 
 impl Output {
-    pub(super) fn failure(&self, name: &str) -> Failure {
+    pub fn failure(&self, name: &str) -> Failure {
         Failure {
             rendered: Some(self.stderr.clone()),
             ..Failure::new(Exit::Conflict, format!("`git {name}` failed"))
