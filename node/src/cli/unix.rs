@@ -14,9 +14,7 @@ use clap::{ArgMatches, Subcommand};
 
 use super::{command, execute, needs_linux, report_parse_error};
 use crate::serving::settings::Settings;
-use crate::serving::{
-    agent, bridge, config, coordinator, dev, doctor, host_directory, setup, wait,
-};
+use crate::serving::{agent, bridge, config, dev, doctor, host_directory, setup, wait};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Cmd {

@@ -192,7 +192,7 @@ impl Wait {
     /// coordinator has since stored the change.
     pub(super) async fn active_without_coordinator(self, goal: &Goal) -> Result<Exit, Failure> {
         let report = self.poll(goal, self.format == Format::Table, None).await?;
-        let durable = durable::confirm(&self.client, StateKind::Channels).await;
+        let durable = Some(durable::confirm(&self.client, StateKind::Channels).await);
         self.report(&Report { durable, ..report })
     }
 
