@@ -1,11 +1,12 @@
 //! The golden files in `tests/samples`: state written by earlier releases, from which tests start agents.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use cairn_fixtures::proxy::Proxy;
-use cairn_harness::Cli;
 use etcd_client::DeleteOptions;
+use flate2::read::GzDecoder;
 use serde::de::DeserializeOwned;
 use tempfile::TempDir;
 
@@ -25,9 +26,10 @@ pub fn expected<T: DeserializeOwned>(sample: &str) -> Result<T> {
 }
 
 /// Unpacks a sample's `data.tar.gz` into a temporary directory.
-pub async fn unpack(sample: &str) -> Result<TempDir> {
+pub fn unpack(sample: &str) -> Result<TempDir> {
     let directory = tempfile::Builder::new().prefix("cairn-released").tempdir()?;
-    Cli::new("tar").dir(&directory).arg("-xzf").ok(&[folder(sample).join("data.tar.gz")]).await?;
+    let archive = File::open(folder(sample).join("data.tar.gz")).context("data.tar.gz")?;
+    tar::Archive::new(GzDecoder::new(archive)).unpack(&directory)?;
     Ok(directory)
 }
 
@@ -41,13 +43,22 @@ pub async fn fleet(
 ) -> Result<(Fleet, Proxy)> {
     let coordinator = Proxy::start(None, 0).await?;
     let etcd = ["--etcd", &format!("http://{}", coordinator.address())];
-    let builder = Fleet::builder(binary).external_etcd(&etcd).directory(unpack(sample).await?);
+    let builder = Fleet::builder(binary).external_etcd(&etcd).directory(unpack(sample)?);
     let mut fleet = builder.build().await?;
     for name in names {
         fleet.prepare(Node::new(Role::AllKeys, channels).name(name)).await?;
     }
     fleet.assign_seeds();
     Ok((fleet, coordinator))
+}
+
+/// Writes the values of an `etcd.txt` to the fleet's etcd.
+pub async fn load_etcd(fleet: &Fleet, file: &Path) -> Result<()> {
+    for line in std::fs::read_to_string(file)?.lines() {
+        let (key, hex) = line.split_once(' ').context("a line without a value")?;
+        fleet.etcd_put(key, &base16ct::lower::decode_vec(hex)?).await?;
+    }
+    Ok(())
 }
 
 /// Starts etcd on the data of an unpacked sample, behind `coordinator`.

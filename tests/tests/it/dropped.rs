@@ -19,11 +19,10 @@ async fn request(agent: &Agent, path: &str, key: &str, body: &Value) -> Result<V
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs tar"]
 async fn evicted_event_metadata_survives_upgrade() -> Result<()> {
     let _slot = slot::take();
     let expected: Value = sample::expected("3")?;
-    let mut fleet = Fleet::builder(BINARY).directory(sample::unpack("3").await?).build().await?;
+    let mut fleet = Fleet::builder(BINARY).directory(sample::unpack("3")?).build().await?;
     fleet.prepare(Node::new(Role::AllKeys, &["hunt/prod"]).name("alpha")).await?;
     let agent = &mut fleet.agents[0];
     agent.start().await?;

@@ -27,6 +27,7 @@ mod released;
 mod released_control;
 mod releases;
 mod restarts;
+mod samples;
 mod transfer;
 mod upgrade;
 mod watchers;

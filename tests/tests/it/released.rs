@@ -80,14 +80,14 @@ struct Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd and tar"]
+#[ignore = "needs etcd"]
 async fn initial_build_state_is_readable() -> Result<()> {
     let _slot = slot::take();
     check_sample("1947fc9").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd and tar"]
+#[ignore = "needs etcd"]
 async fn format_2_state_is_readable() -> Result<()> {
     let _slot = slot::take();
     check_sample("2").await

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use cairn_fixtures::proxy::Proxy;
 use cairn_harness::slot;
 use cairn_tests::agent::Agent;
-use cairn_tests::check::until;
+use cairn_tests::check::{items, until};
 use cairn_tests::fleet::Fleet;
 use cairn_tests::sample;
 use serde::Deserialize;
@@ -61,7 +61,7 @@ struct Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd and tar"]
+#[ignore = "needs etcd"]
 async fn control_plane_state_of_0_1_0_is_readable() -> Result<()> {
     let _slot = slot::take();
     let expected: Expected = sample::expected(SAMPLE)?;
@@ -104,7 +104,33 @@ impl Cluster {
         self.revoked_key_is_refused().await.context("the revoked key")?;
         self.bridge_key_releases_and_rolls_back().await.context("the bridge key")?;
         self.paused_rollout_completes().await.context("the paused rollout")?;
-        self.kill_switches_still_work().await.context("the kill switches")
+        self.kill_switches_still_work().await.context("the kill switches")?;
+        self.decisions_survive_all_disks().await.context("the loss of all disks")
+    }
+
+    /// That release kept its decisions only on the agents' disks. Upgrading is enough to make them durable.
+    async fn decisions_survive_all_disks(&mut self) -> Result<()> {
+        self.fleet.await_durable().await?;
+        let before = self.directives().await?;
+        self.fleet.lose_all_disks().await?;
+        for (channel, version) in [(PROD, "1.3.0"), (KUBE, "1.1.0"), (LEGACY, "1.1.0")] {
+            self.fleet.await_live(channel, version).await?;
+        }
+        self.assert_fired(&["drop"]).await?;
+        let after = self.directives().await?;
+        ensure!(after == before, "the history is {after:?}, and was {before:?}");
+        Ok(())
+    }
+
+    /// The digests of the directives in every channel's history.
+    async fn directives(&self) -> Result<Vec<Value>> {
+        let mut digests = Vec::new();
+        for channel in self.expected.channels.keys() {
+            let history = self.fleet.cli(0)?.channel(channel).json("history").await?;
+            digests
+                .extend(items(&history["generations"]).iter().map(|one| one["directive"].clone()));
+        }
+        Ok(digests)
     }
 
     async fn check_stored_records(&self, agent: &Agent) -> Result<()> {

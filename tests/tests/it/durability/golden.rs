@@ -3,7 +3,7 @@
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use cairn_harness::{http, slot};
 use cairn_tests::sample;
 use serde_json::{Value, json};
@@ -13,25 +13,17 @@ use crate::released_control::assert_includes;
 
 const SAMPLE: &str = "0.3.0";
 
-fn from_hex(text: &str) -> Result<Vec<u8>> {
-    let pairs = text.as_bytes().chunks(2);
-    pairs.map(|pair| Ok(u8::from_str_radix(str::from_utf8(pair)?, 16)?)).collect()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd and tar"]
+#[ignore = "needs etcd"]
 async fn archive_of_0_3_0_restores_a_fleet() -> Result<()> {
     let _slot = slot::take();
     let expected: Value = sample::expected(SAMPLE)?;
-    let data = sample::unpack(SAMPLE).await?;
+    let data = sample::unpack(SAMPLE)?;
     let mut cluster = Cluster::with_etcd(&[]).await?;
     for (from, to) in [("keys", "keys"), ("alice", "alice"), ("trust", "trust-controller")] {
         cluster.copy(&data.path().join(from), to).await?;
     }
-    for line in std::fs::read_to_string(data.path().join("etcd.txt"))?.lines() {
-        let (key, value) = line.split_once(' ').context("a line without a value")?;
-        cluster.etcd_put(key, &from_hex(value)?).await?;
-    }
+    sample::load_etcd(&cluster, &data.path().join("etcd.txt")).await?;
 
     cluster.add(Role::Controller, &[PROD], &[]).await?;
     cluster.await_version(0, PROD, "1.3.0").await?;
