@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use cairn_control::admission::{ChannelView, Proposal, Refusal};
-use cairn_control::records::authority;
 use cairn_control::rollout::Action;
 use cairn_gossip::{ChannelRecord, Directive, Input, SignedDirective, Time};
 use cairn_merkle::Digest;
@@ -73,12 +72,7 @@ impl Cluster {
         else {
             return;
         };
-        let proposal = Proposal {
-            signed,
-            expected,
-            signers: None,
-            revoked_publisher: None,
-        };
+        let proposal = Proposal { signed, expected, signers: None, revoked_publisher: None };
         let (agent, step) = (process.id(), Step::Prepare(proposal));
         self.schedule(InFlight { agent, writer, purpose, action, decided, directive, step });
     }

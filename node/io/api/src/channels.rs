@@ -260,7 +260,6 @@ fn to_problem(error: &ProposeError) -> Problem {
         ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
         ProposeError::Refused { .. }
         | ProposeError::Behind(_)
-        | ProposeError::Outdated(_)
         | ProposeError::RevokedPublisher(_)
         | ProposeError::UnknownGate(_)
         | ProposeError::Unapproved(_)

@@ -146,7 +146,7 @@ fn games_directory_cannot_be_a_state_directory() {
     second.env("CAIRN_GAMES", &state).fails(2, "--embedded", &["is an agent's state directory"]);
 }
 
-/// A game that prints a kill's payout for each new version, using only the initial 0.1.0 SDK's API.
+/// A game that prints a kill's payout for each new version.
 const GAME: &str = r#"
 use cairn_sdk::{Code, Context, Engine, Evaluator, Outcome, Reader};
 
@@ -172,8 +172,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 "#;
 
-/// Builds the game against an SDK; `precise` is the release of wasmtime to link.
-fn build(home: &Path, sdk: &Path, lock: &Path, precise: &str) -> std::path::PathBuf {
+/// Builds the game against an SDK.
+fn build(home: &Path, sdk: &Path, lock: &Path) -> std::path::PathBuf {
     fs::create_dir_all(home.join("src")).unwrap();
     fs::write(home.join("src/main.rs"), GAME).unwrap();
     let manifest = format!(
@@ -185,47 +185,41 @@ fn build(home: &Path, sdk: &Path, lock: &Path, precise: &str) -> std::path::Path
     fs::copy(lock, home.join("Cargo.lock")).unwrap();
     let cargo = Cli::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     let cargo = cargo.dir(home).env("CARGO_TARGET_DIR", home.join("target")).timeout(20 * TIMEOUT);
-    cargo.ok(&["update", "--package", "wasmtime", "--precise", precise]);
     cargo.ok("build");
     home.join("target/debug/game")
 }
 
-/// The commit of the initial 0.1.0 build.
-const INITIAL_COMMIT: &str = "1947fc9";
+/// The commit of the previous release.
+const PREVIOUS_COMMIT: &str = "4879c7c1";
 
 #[test]
-#[ignore = "long: builds two games, one against the SDK of the first release; needs git"]
-fn games_built_with_other_sdk_releases_load_new_versions() {
+#[ignore = "long: builds a game against the SDK of the previous release; needs git"]
+fn a_game_of_the_previous_release_follows_new_versions_and_is_named() {
     let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().unwrap();
-    let first = home.path().join("first");
-    fs::create_dir(&first).unwrap();
-    let archive = first.join("first.tar");
+    let previous = home.path().join("previous");
+    fs::create_dir(&previous).unwrap();
+    let archive = previous.join("previous.tar");
     Cli::new("git")
         .dir(&here)
-        .args(&["archive", "--format=tar", INITIAL_COMMIT, "-o"])
+        .args(&["archive", "--format=tar", PREVIOUS_COMMIT, "-o"])
         .ok(&[&archive]);
-    Cli::new("tar").dir(&first).arg("-xf").ok(&[&archive]);
+    Cli::new("tar").dir(&previous).arg("-xf").ok(&[&archive]);
 
-    let old =
-        build(&home.path().join("old"), &first.join("sdk"), &first.join("Cargo.lock"), "48.0.8");
-    let newer =
-        build(&home.path().join("newer"), &here.join("sdk"), &here.join("Cargo.lock"), "48.0.11");
+    let program =
+        build(&home.path().join("game"), &previous.join("sdk"), &previous.join("Cargo.lock"));
 
     let state = home.path().join("state");
     let agent = Agent::start(home.path(), &state, cairn());
     agent.publish(1).ok();
     agent.roll_out(1, "60s").ok();
-    let mut games = [old, newer].map(|program| Cli::new(program).spawn(&[&state]));
-    for game in &mut games {
-        assert_eq!(game.next_line(), "1 pays 60");
-    }
+    let mut game = Cli::new(program).spawn(&[&state]);
+    assert_eq!(game.next_line(), "1 pays 60");
     for version in 2..5 {
         agent.publish(version).ok();
         agent.roll_out(version, "60s").ok();
-        for game in &mut games {
-            assert_eq!(game.next_line(), format!("{version} pays {}", 60 * version));
-        }
+        assert_eq!(game.next_line(), format!("{version} pays {}", 60 * version));
     }
+    until(|| agent.run("status -o json").ok().stdout.contains("game_interprets"));
 }

@@ -272,7 +272,8 @@ impl ChannelView {
         let names = &rollout.limits.metric_gates;
         let newest = base.and_then(ChannelRecord::newest);
         let current = newest.and_then(|newest| Directive::decode(&newest.body).ok());
-        if current.is_some_and(|one| one.rollout.is_some() && identity(&one) == identity(directive)) {
+        if current.is_some_and(|one| one.rollout.is_some() && identity(&one) == identity(directive))
+        {
             return Ok(());
         }
         let Some(name) = names.iter().find(|name| !self.metric_gates.contains(name)) else {
@@ -284,7 +285,6 @@ impl ChannelView {
         };
         Err(Refusal::UnknownGate { name: name.clone(), suggestion })
     }
-
 }
 
 /// Returns whether a directive releases its version. A rollback may also name one that has left the line.

@@ -119,4 +119,3 @@ fn only_a_change_that_names_a_version_may_replace_a_record_that_the_node_lacks()
     assert_eq!(admitted(2, false, 1), [false, true, true]);
     assert_eq!(admitted(1, false, 2), [false, true, true]);
 }
-

@@ -95,9 +95,10 @@ impl Member {
     /// Returns whether steady-state decisions depend on the member: see [`Fleet::priority_members`].
     fn is_priority(&self) -> bool {
         self.live.is_some()
-            && self.report.as_ref().is_none_or(|report| {
-                report.reachability.is_some() || !report.keyless
-            })
+            && self
+                .report
+                .as_ref()
+                .is_none_or(|report| report.reachability.is_some() || !report.keyless)
     }
 
     /// Returns the highest generation that the member has used on each of its channels.

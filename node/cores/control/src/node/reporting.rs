@@ -14,8 +14,8 @@ use crate::host::Host;
 use crate::host::channel;
 use crate::host::deviation::Deviation;
 use crate::report::{
-    Challenge, ChannelReport, ControllerReport, LEVEL,
-    LeaderReport, Report, SidecarReport, report_interval,
+    Challenge, ChannelReport, ControllerReport, LEVEL, LeaderReport, Report, SidecarReport,
+    report_interval,
 };
 use crate::timing::{DETECTION_TIME, DOWNLOAD_INTERVAL, DOWNLOAD_STALL};
 

@@ -197,4 +197,3 @@ impl Control {
         self.rollouts.observe(core.replica(), &view);
     }
 }
-

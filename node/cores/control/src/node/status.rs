@@ -12,7 +12,6 @@ use cairn_types::channels::{Channel, NO_MATCH_PLAYED, Progress, StepState, lacks
 use cairn_types::kills::KillStatus;
 use cairn_types::startup::Phase;
 use cairn_types::status::{ChannelStatus, Status};
-use cairn_types::traffic::Usage;
 
 use super::{Control, NodeRole};
 use crate::admission::ChannelView;

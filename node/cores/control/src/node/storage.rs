@@ -150,8 +150,7 @@ impl Control {
         let reports = self.fleet.live().filter_map(|member| member.report.as_deref());
         self.startup.observe_floors(reports, Records::Unknown, now);
         self.observe_recovery(replica, now);
-        let is_disabled =
-            self.profile.defects.reuse_generations.is_on();
+        let is_disabled = self.profile.defects.reuse_generations.is_on();
         if is_disabled { 0 } else { self.startup.recovery.floor() }
     }
 

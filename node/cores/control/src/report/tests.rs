@@ -167,4 +167,3 @@ fn a_joining_nodes_report_keeps_failures_and_is_marked_truncated() {
     assert!(decoded.rollout("h/00000063").unwrap().failed.is_some());
     assert!(decoded.deviations[0].is_pinned_canary);
 }
-

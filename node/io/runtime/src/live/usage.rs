@@ -233,7 +233,9 @@ impl State {
         let mut games: Vec<Games> = groups.collect();
         if games.len() > GROUPS_MAX {
             // The findings name the games that are stuck or have an earlier SDK.
-            games.sort_by_key(|group| (group.stuck_on.is_none(), group.release().is_none(), group.release()));
+            games.sort_by_key(|group| {
+                (group.stuck_on.is_none(), group.release().is_none(), group.release())
+            });
             let count = games.drain(GROUPS_MAX..).map(|group| group.count).sum();
             games.push(Games {
                 program: OTHER.to_owned(),

@@ -186,17 +186,6 @@ impl Verifier {
         Some(signer)
     }
 
-    /// Returns whether a signer of the envelope is limited to some rule sets, so that agents before 0.6 reject it.
-    pub fn has_scoped_publisher(&self, envelope: &[u8]) -> bool {
-        let keyring = self.keyring.load();
-        let mut listed = keyring.list().entries.iter().map(|entry| entry.key.id());
-        Envelope::decode(envelope).is_ok_and(|Envelope { signatures, .. }| {
-            listed.any(|key| {
-                keyring.rulesets(key).is_some() && signatures.iter().any(|one| one.key == key)
-            })
-        })
-    }
-
     /// Returns the operator key with this id.
     pub fn operator(&self, id: &str) -> Option<PublicKey> {
         let keyring = self.keyring.load();

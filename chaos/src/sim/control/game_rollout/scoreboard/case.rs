@@ -454,10 +454,9 @@ impl Case {
         let exit = match program {
             Program::Match | Program::PinnedMatch | Program::WarmMatch => Exit::Orderly,
             Program::Job | Program::Recycled => Exit::Zero,
-            Program::Supervised
-            | Program::Unsupervised
-            | Program::Probed
-            | Program::Service => Exit::Signal,
+            Program::Supervised | Program::Unsupervised | Program::Probed | Program::Service => {
+                Exit::Signal
+            }
         };
         Case { program, place, exit, incident: Incident::None, harm: Harm::None, seed: 0 }
     }

@@ -221,9 +221,7 @@ impl Seat {
             Program::Match | Program::PinnedMatch => "arena",
             Program::WarmMatch => "match:arena",
             Program::Job => "export",
-            Program::Service | Program::Recycled => {
-                self.service_name()
-            }
+            Program::Service | Program::Recycled => self.service_name(),
             Program::Probed => return None,
         };
         let allocated = process.allocated.filter(|_| has_players);

@@ -63,7 +63,8 @@ mod tests {
 
     /// Returns the findings about one agent, with one game.
     fn check(release: &str, level: u8, sdk: &str) -> Vec<Finding> {
-        let games = vec![Games { program: "zone".into(), sdk: sdk.into(), stuck_on: None, count: 2 }];
+        let games =
+            vec![Games { program: "zone".into(), sdk: sdk.into(), stuck_on: None, count: 2 }];
         let usage = vec![Usage { channel: "h/p".into(), games, triggers: Vec::new() }];
         let (name, release) = ("vm".to_owned(), release.to_owned());
         findings(&[(NodeId([1; 16]), &Report { name, release, level, usage, ..Report::default() })])

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_games::{
-    Adoption, GameState, Hold, RequestGate, RequestLimits, RequestReport, Tally,
-    UptimeGate,
+    Adoption, GameState, Hold, RequestGate, RequestLimits, RequestReport, Tally, UptimeGate,
 };
 use cairn_gossip::rollout::{FULL_SHARE, Slowdown};
 use cairn_gossip::status::Down;

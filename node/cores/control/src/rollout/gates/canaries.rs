@@ -194,7 +194,8 @@ mod tests {
 
     #[test]
     fn an_agent_that_is_too_old_is_no_evidence() {
-        let check = |stages: &[Stage]| assess(&rollout(Step::BasisPoints(100)), false, &nodes(stages));
+        let check =
+            |stages: &[Stage]| assess(&rollout(Step::BasisPoints(100)), false, &nodes(stages));
         let reason = "no evidence from n0: the agent is too old; upgrade it through 0.11";
         assert_eq!(check(&[Stage::TooOld, Baseline]), (Health::Waiting, reason.to_owned()));
         let passed = format!("1 of 2 nodes are active; {reason}");

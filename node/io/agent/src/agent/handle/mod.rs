@@ -17,7 +17,6 @@ use bytes::Bytes;
 use cairn_bundle::key::SecretKey;
 use cairn_control::admission::ChannelView;
 use cairn_control::fleet::election::Candidacy;
-use cairn_control::records::authority::Keys as _;
 use cairn_control::records::kill::Kill;
 use cairn_control::rollout::{Agenda, Evidence, Query, Reading};
 use cairn_coordinator::{Coordinator, Leadership};

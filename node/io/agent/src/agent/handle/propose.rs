@@ -51,8 +51,7 @@ impl AgentHandle {
         let Directive { channel, generation, reason, target, .. } = directive;
 
         let revoked_publisher = self.revoked_publisher(&channel, &target).await;
-        let mut proposal =
-            Proposal { signed, expected, signers: None, revoked_publisher };
+        let mut proposal = Proposal { signed, expected, signers: None, revoked_publisher };
         let mut view = self.wait_for_content(&channel, &proposal).await?;
         let keyring = verifier.keyring();
         if keyring.approvals().rule(&channel).is_some() {
