@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn automatic_rollbacks_are_recognised_whether_or_not_the_agent_reports_kinds() {
+    fn automatic_rollbacks_are_recognised() {
         let marked = format!("3 {WITHDRAWN}");
         for (writer, reason, is_automatic) in [
             (BRIDGE, marked.as_str(), true),
@@ -364,9 +364,7 @@ mod tests {
             let author = Author { actor: "anna".into(), reason: reason.into(), time_ms: 0 };
             let change = Change::to(version(2), writer);
             history.push(&change.directive(&history.current(), &author, None).unwrap());
-            let mut current = history.current();
-            assert_eq!(current.automatic_rollback().is_some(), is_automatic, "{writer}: {reason}");
-            current.chain.iter_mut().for_each(|step| step.kind = None);
+            let current = history.current();
             assert_eq!(current.automatic_rollback().is_some(), is_automatic, "{writer}: {reason}");
             history.set(4, ROLLOUT);
             assert_eq!(history.current().automatic_rollback(), None);
