@@ -533,10 +533,3 @@ fn report_with_running_games_and_dialable_addresses() {
     let bytes = golden("report-hosts.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
-
-#[test]
-fn report_with_a_release() {
-    let report = Report { level: 9, release: "0.12.0".into(), ..Report::default() };
-    let bytes = golden("report-release.bin", &report.clone().encode(false));
-    assert_eq!(Report::decode(&bytes), Some(report));
-}

@@ -8,15 +8,13 @@ pub const UPGRADE_HINT: &str = "upgrade it through 0.11; Cairn 0.12 works beside
 /// A release without its patch number, which never affects compatibility.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
-    major: u16,
-    minor: u16,
+    pub major: u16,
+    pub minor: u16,
 }
 
 impl Release {
     pub const CURRENT: Release = Release { major: 0, minor: 12 };
-    pub const PREVIOUS: Release = Release::V0_11;
-    /// The last release whose agents do not state their number.
-    pub const V0_11: Release = Release { major: 0, minor: 11 };
+    pub const PREVIOUS: Release = Release { major: 0, minor: 11 };
 
     /// Parses a number such as `0.11.0` or `0.11`.
     pub fn parse(number: &str) -> Option<Release> {

@@ -125,7 +125,6 @@ impl Control {
         let own = Report {
             name: status.name.clone(),
             level: crate::report::LEVEL,
-            release: env!("CARGO_PKG_VERSION").to_owned(),
             channels: status.channels.iter().cloned().map(ChannelReport::from).collect(),
             deviations: served.filter_map(|name| Deviation::of(host, name, false)).collect(),
             loading: self.loading(host),

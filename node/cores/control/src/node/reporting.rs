@@ -135,7 +135,6 @@ impl Control {
             reinstated_keys: facts.reinstated_keys.clone(),
             zone: selector.zone.unwrap_or_default().to_owned(),
             level: LEVEL,
-            release: env!("CARGO_PKG_VERSION").to_owned(),
             knows_members: self.supplies_members(now),
             floor: self.startup.recovery.report(),
             truncated: false,

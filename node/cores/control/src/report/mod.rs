@@ -61,10 +61,8 @@ pub(crate) struct Report {
     pub(crate) name: String,
     /// The gossip address.
     pub(crate) addr: String,
-    /// See [`LEVEL`].
+    /// See [`Report::release`].
     pub(crate) level: u8,
-    /// The release number, such as `0.12.0`. Release 0.11 states none; see [`Report::release`].
-    pub(crate) release: String,
     /// Empty if the node has no zone.
     pub(crate) zone: String,
     /// `None` if labels are not reported.

@@ -1,16 +1,29 @@
 //! The release of Cairn that a node runs.
+//!
+//! A report states it in its `level`, which costs no further bytes. Up to 0.11 that field counted features, and
+//! reached 9. Those releases take any higher value for a peer that has all their features.
 
 use cairn_types::release::Release;
 
 use super::Report;
 
-/// The number by which 0.11 recognizes a peer that has all its features. Older releases report a lower one.
-pub(crate) const LEVEL: u8 = 9;
+/// The level of this release, which is its minor number.
+pub(crate) const LEVEL: u8 = {
+    assert!(Release::CURRENT.major == 0 && Release::CURRENT.minor <= u8::MAX as u16);
+    Release::CURRENT.minor as u8
+};
+/// The level of release 0.11.
+const LEVEL_0_11: u8 = 9;
 
 impl Report {
     /// Returns the node's release, or `None` if it is older than 0.11, and so cannot be told from its report.
     pub(crate) fn release(&self) -> Option<Release> {
-        Release::parse(&self.release).or((self.level >= LEVEL).then_some(Release::V0_11))
+        let minor = match self.level {
+            ..LEVEL_0_11 => return None,
+            LEVEL_0_11 => 11,
+            stated => stated.into(),
+        };
+        Some(Release { major: 0, minor })
     }
 
     /// Returns whether the node runs a release before the previous one.
@@ -24,13 +37,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_that_states_no_release_is_judged_by_its_level() {
-        for (release, level, expected) in
-            [("0.12.3", 9, Some("0.12")), ("", 9, Some("0.11")), ("", 8, None), ("", 0, None)]
+    fn the_level_states_the_release_from_0_12_on() {
+        for (level, expected) in
+            [(13, Some("0.13")), (12, Some("0.12")), (9, Some("0.11")), (8, None), (0, None)]
         {
-            let report = Report { release: release.into(), level, ..Report::default() };
+            let report = Report { level, ..Report::default() };
             assert_eq!(report.release().map(|one| one.to_string()).as_deref(), expected);
             assert_eq!(report.is_too_old(), expected.is_none());
         }
+        assert_eq!(Report { level: LEVEL, ..Report::default() }.release(), Some(Release::CURRENT));
     }
 }

@@ -62,37 +62,37 @@ mod tests {
     use crate::report::LEVEL;
 
     /// Returns the findings about one agent, with one game.
-    fn check(release: &str, level: u8, sdk: &str) -> Vec<Finding> {
+    fn check(level: u8, sdk: &str) -> Vec<Finding> {
         let games =
             vec![Games { program: "zone".into(), sdk: sdk.into(), stuck_on: None, count: 2 }];
         let usage = vec![Usage { channel: "h/p".into(), games, triggers: Vec::new() }];
-        let (name, release) = ("vm".to_owned(), release.to_owned());
-        findings(&[(NodeId([1; 16]), &Report { name, release, level, usage, ..Report::default() })])
+        let name = "vm".to_owned();
+        findings(&[(NodeId([1; 16]), &Report { name, level, usage, ..Report::default() })])
     }
 
     #[test]
     fn only_releases_before_the_previous_one_are_too_old() {
-        for (release, level, sdk, expected) in [
-            ("0.12.0", LEVEL, "rust 0.12.1", None),
-            ("", LEVEL, "libcairn 0.11.0", None),
-            ("0.12.0", LEVEL, "go 0.11.0", None),
-            ("0.12.0", LEVEL, "unknown", None),
-            ("0.12.0", LEVEL, "my-client 0.1.0", None),
-            ("0.12.0", LEVEL, "node 0.10.0", Some("sdk_too_old")),
-            ("0.12.0", LEVEL, "libcairn 0.9.0", Some("sdk_too_old")),
-            ("", LEVEL - 1, "go 0.11.0", Some("member_too_old")),
+        for (level, sdk, expected) in [
+            (LEVEL, "rust 0.12.1", None),
+            (9, "libcairn 0.11.0", None),
+            (LEVEL, "go 0.11.0", None),
+            (LEVEL, "unknown", None),
+            (LEVEL, "my-client 0.1.0", None),
+            (LEVEL, "node 0.10.0", Some("sdk_too_old")),
+            (LEVEL, "libcairn 0.9.0", Some("sdk_too_old")),
+            (8, "go 0.11.0", Some("member_too_old")),
         ] {
-            let found = check(release, level, sdk);
+            let found = check(level, sdk);
             let codes = Vec::from_iter(found.iter().map(|one| one.code.as_str()));
-            assert_eq!(codes, Vec::from_iter(expected), "{release} {level} {sdk}");
+            assert_eq!(codes, Vec::from_iter(expected), "{level} {sdk}");
             assert!(found.iter().all(|one| one.message.contains("through 0.11")));
         }
     }
 
     #[test]
     fn a_game_that_links_another_release_than_its_agent_is_named() {
-        for (release, sdk) in [("0.12.0", "libcairn 0.11.0"), ("", "rust 0.12.0")] {
-            let [found] = &check(release, LEVEL, sdk)[..] else { panic!("{release} {sdk}") };
+        for (level, sdk) in [(LEVEL, "libcairn 0.11.0"), (9, "rust 0.12.0")] {
+            let [found] = &check(level, sdk)[..] else { panic!("{level} {sdk}") };
             assert_eq!(found.code, "game_interprets");
             assert!(found.message.contains(&format!("zone ({sdk}) on vm")), "{}", found.message);
         }

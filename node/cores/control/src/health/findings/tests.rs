@@ -159,7 +159,7 @@ fn an_older_member_is_a_problem_and_its_games_are_still_judged() {
     let directive = crate::admission::tests::staged(limits);
     fleet.records.insert("h/p", vec![directive.clone()]);
     assert_eq!(fleet.findings(), []);
-    fleet.reports[1].level = LEVEL - 1;
+    fleet.reports[1].level = 8;
     assert_eq!(fleet.findings()[0].code, "member_too_old");
 
     let problem = Some("a game is in a crash loop".into());

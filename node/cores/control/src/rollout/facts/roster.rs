@@ -657,7 +657,8 @@ mod tests {
         };
         for is_partly_reloaded in [false, true] {
             assert_eq!(stage_with(None, is_partly_reloaded, LEVEL), Stage::Active);
-            assert_eq!(stage_with(None, is_partly_reloaded, LEVEL - 1), Stage::TooOld);
+            assert_eq!(stage_with(None, is_partly_reloaded, 9), Stage::Active, "release 0.11");
+            assert_eq!(stage_with(None, is_partly_reloaded, 8), Stage::TooOld);
             assert_eq!(
                 stage_with(Some(DISK_CODE), is_partly_reloaded, LEVEL),
                 Stage::Unwritable("full".into())
