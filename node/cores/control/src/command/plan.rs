@@ -10,8 +10,10 @@ use cairn_gossip::{BundleRef, Gates, Limits, NodeId, Rollout, RolloutStrategy, S
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
+use cairn_types::release::UPGRADE_HINT;
 use cairn_types::status::Status;
 use cairn_types::suggest;
+use cairn_types::text::name_list;
 
 const DEFAULT_STEPS: [Step; 4] = [
     Step::BasisPoints(100),
@@ -87,7 +89,8 @@ struct Candidate<'a> {
 /// its share of the live nodes, and the first at least one.
 ///
 /// # Errors
-/// Exit code 2 without a baseline, for too many steps or one that matches no node, 7 for a frozen channel.
+/// Exit code 2 without a baseline, for too many steps or one that matches no node, or beside a controller that is
+/// too old; 7 for a frozen channel.
 pub fn rollout(
     current: &Channel,
     status: &Status,
@@ -111,6 +114,7 @@ pub fn rollout(
         let message = format!("the nodes of {} are already on {}", current.channel, target.version);
         return Err(Failure::usage(message).hint("`cairn rollout abort` ends a staged rollout"));
     }
+    check_controllers(status)?;
     let candidates = candidates(status, &current.channel);
     let RolloutStrategy { steps, bake_ms, gates, paused, limits } = strategy;
     if steps.len() > STEPS_MAX {
@@ -144,6 +148,17 @@ fn candidates<'a>(status: &'a Status, channel: &str) -> Vec<Candidate<'a>> {
         labels: member.labels.as_deref(),
     });
     own.into_iter().chain(others).collect()
+}
+
+/// Checks that whichever controller becomes the leader knows every gate.
+fn check_controllers(status: &Status) -> Result<(), Failure> {
+    let too_old = &status.coordinator.controllers_before_0_11;
+    if too_old.is_empty() {
+        return Ok(());
+    }
+    let message =
+        format!("a controller is too old to judge a staged rollout: {}", name_list(too_old));
+    Err(Failure::usage(message).hint(UPGRADE_HINT))
 }
 
 fn check_step(step: &Step, candidates: &[Candidate<'_>], channel: &str) -> Result<(), Failure> {
@@ -208,6 +223,25 @@ fn choose_salt(nodes: &[NodeId], steps: &[Step], salts: impl Iterator<Item = u64
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_controller_that_is_too_old_blocks_a_staged_rollout() {
+        use crate::command::fixture::{History, version};
+        let current = History::released(1).current();
+        let planned = |too_old: &[&str]| {
+            let mut status = Status::default();
+            status
+                .coordinator
+                .controllers_before_0_11
+                .extend(too_old.iter().map(|&name| name.into()));
+            let strategy = strategy(Vec::new(), Duration::from_secs(60)).unwrap();
+            rollout(&current, &status, &version(2), strategy, 0)
+        };
+        assert!(planned(&[]).is_ok());
+        let refusal = planned(&["old-1"]).unwrap_err();
+        assert!(refusal.message.ends_with("old-1"), "{}", refusal.message);
+        assert_eq!(refusal.hint.as_deref(), Some(UPGRADE_HINT));
+    }
 
     #[test]
     fn only_shrinking_steps_are_warned_of() {

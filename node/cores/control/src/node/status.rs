@@ -76,6 +76,12 @@ impl Control {
             blockers: self.blockers(core, host, now),
             ..base
         };
+        let too_old = self
+            .fleet
+            .priority_reports()
+            .filter(|(member, report)| member.is_controller() && report.is_too_old());
+        status.coordinator.controllers_before_0_11 =
+            too_old.map(|(member, _)| member.name()).collect();
         status.members.extend(self.startup.discovery.missing_members(waited));
         status.findings.extend(not_durable);
         self.add_findings(&mut status, core.replica(), host, now);

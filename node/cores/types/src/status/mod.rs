@@ -389,9 +389,9 @@ pub struct CoordinatorStatus {
     /// Always true. A 0.11 client takes its absence for an old controller.
     #[serde(default)]
     pub checks_games: bool,
-    /// Always empty. A 0.11 client takes its absence for an old controller.
+    /// The names of the live controllers that are too old.
     #[serde(default)]
-    pub controllers_before_0_11: Option<Vec<String>>,
+    pub controllers_before_0_11: Vec<String>,
 }
 
 impl CoordinatorStatus {

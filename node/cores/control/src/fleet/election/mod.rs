@@ -237,7 +237,7 @@ impl Election {
             watches: self.watches(),
             moves_releases: self.has_key,
             checks_games: true,
-            controllers_before_0_11: Some(Vec::new()),
+            controllers_before_0_11: Vec::new(),
         }
     }
 }
