@@ -5,10 +5,11 @@
 use std::borrow::Cow;
 use std::io::{self, BufRead, Cursor, Read as _};
 
+use cairn_bundle::bom::without_bom;
 use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
-/// The number of bytes from which the encoding of a stream is recognized.
-const HEAD_BYTES: u64 = 4 << 10;
+/// The number of bytes from which the encoding of a stream is recognized: a byte order mark, or the start of JSON.
+const HEAD_BYTES: u64 = 4;
 
 /// The text of a file.
 #[derive(Clone, Debug)]
@@ -59,8 +60,19 @@ pub fn decode<'a>(bytes: &'a [u8], label: Option<&str>) -> Option<Decoded<'a>> {
         (Some(marked), _) => strictly(marked),
         (None, Some(label)) => strictly(Encoding::for_label(label.as_bytes())?),
         (None, None) => (unmarked_utf16(bytes).chain([UTF_8]).find_map(strictly))
-            .or_else(|| Some(Decoded { is_guessed: true, ..strictly(WINDOWS_1252)? })),
+            .or_else(|| Some(assumed(bytes))),
     }
+}
+
+/// As [`decode`] without a label, for a text that a person reads. One that belies its byte order mark is still shown.
+pub(crate) fn shown(bytes: &[u8]) -> Decoded<'_> {
+    decode(bytes, None).unwrap_or_else(|| assumed(bytes))
+}
+
+/// Every byte is valid in Windows-1252.
+fn assumed(bytes: &[u8]) -> Decoded<'_> {
+    let (text, _) = WINDOWS_1252.decode_without_bom_handling(bytes);
+    Decoded { text, encoding: WINDOWS_1252, is_marked: false, is_guessed: true }
 }
 
 /// The byte orders in which every other byte is mostly zero, as in Latin text in UTF-16 and in no 8-bit text.
@@ -136,7 +148,7 @@ pub fn unicode_lines(
         if line.len() as u64 > line_bytes_max {
             return Some(Err(LineError::TooLong(line_bytes_max)));
         }
-        let text = decode(&line, Some(name)).map(|decoded| decoded.text.into_owned());
+        let text = decode(&line, Some(name)).map(|decoded| without_bom(&decoded.text).to_owned());
         (!line.is_empty()).then(|| text.ok_or(LineError::Invalid(name)))
     }))
 }
@@ -172,6 +184,7 @@ mod tests {
         assert_eq!(lines(b"a\n5 \x80\n", 9), Err("is not UTF-8".to_owned()));
         assert_eq!(lines(b"\xff\xfea\0\n\0b", 9), Err("is not UTF-16LE".to_owned()));
         assert_eq!(lines(b"abc\n", 3), Err("is longer than 3 bytes".to_owned()));
+        assert_eq!(lines("\u{feff}\u{feff}a".as_bytes(), 9), Ok(vec!["a".to_owned()]));
         assert_eq!(lines(b"abc\n", 4), Ok(vec!["abc\n".to_owned()]));
     }
 }

@@ -185,5 +185,7 @@ fn plain_files_that_git_converted_are_reported() {
             "{warnings}"
         );
         assert_eq!(warnings.contains("1 plain file, such as config/motd.txt"), is_reported);
+        let read_only = build(dir.path()).env("TMPDIR", dir.path().join("missing")).run("").ok();
+        assert_eq!(read_only.stderr, warnings, "without a temporary directory");
     }
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::content::{Extent, Totals};
 use super::line_diff::{self, Edit, line_count, lines};
-use crate::encoding::{Decoded, decode};
+use crate::encoding::{Decoded, shown};
 
 /// Unchanged lines before and after each edit.
 const CONTEXT: usize = 3;
@@ -34,7 +34,7 @@ impl Diff {
 /// Compares two versions of a file. A missing one counts as empty.
 pub(super) fn compare(old: Option<&[u8]>, new: Option<&[u8]>) -> (Totals, Diff) {
     let (old_bytes, new_bytes) = (old.map(<[u8]>::len), new.map(<[u8]>::len));
-    let texts = [old, new].map(|bytes| decode(bytes.unwrap_or_default(), None).filter(is_text));
+    let texts = [old, new].map(|bytes| Some(shown(bytes.unwrap_or_default())).filter(is_text));
     let [Some(prev), Some(curr)] = texts else {
         return (Totals::BinaryFile { old_bytes, new_bytes }, Diff::default());
     };

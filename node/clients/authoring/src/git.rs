@@ -1,4 +1,4 @@
-//! Runs the installed `git`, without a shell or a prompt, and for a limited time.
+//! Runs the installed `git`, without a shell or a prompt.
 
 use std::ffi::OsStr;
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -23,6 +23,7 @@ pub struct Git {
     command: Command,
     name: &'static str,
     input: Vec<u8>,
+    is_reader: bool,
 }
 
 /// The result of a command that ended in time.
@@ -48,7 +49,7 @@ impl Git {
     pub fn reader(folder: &Path, fixed: &'static str) -> Git {
         let mut git = Git::configured(folder, &["core.fsmonitor=", "protocol.allow=never"], fixed);
         git.command.env("GIT_NO_LAZY_FETCH", "1");
-        git
+        Git { is_reader: true, ..git }
     }
 
     fn configured(folder: &Path, settings: &[&str], fixed: &'static str) -> Git {
@@ -62,7 +63,12 @@ impl Git {
             [("GIT_TERMINAL_PROMPT", "0"), ("GIT_ASKPASS", ""), ("GCM_INTERACTIVE", "never")];
         command.envs(no_prompts).env("SSH_ASKPASS_REQUIRE", "force").env("SSH_ASKPASS", "false");
         command.env("GIT_OPTIONAL_LOCKS", "0").current_dir(folder);
-        Git { command, name: fixed.split(' ').next().unwrap_or_default(), input: Vec::new() }
+        Git {
+            command,
+            name: fixed.split(' ').next().unwrap_or_default(),
+            input: Vec::new(),
+            is_reader: false,
+        }
     }
 
     /// Adds arguments. A name that a person chose must follow `--`, or begin with `refs/`.
@@ -86,7 +92,7 @@ impl Git {
         let timeout =
             if ["fetch", "push"].contains(&self.name) { REMOTE_TIMEOUT } else { LOCAL_TIMEOUT };
         let name = self.name;
-        match self.wait(timeout) {
+        match if self.is_reader { self.read().map(Some) } else { self.wait(timeout) } {
             Ok(Some(output)) => Ok(output),
             Ok(None) => Err(Failure::new(
                 Exit::Timeout,
@@ -95,6 +101,24 @@ impl Git {
             Err(error) => Err(Failure::internal(format!("cannot run `git {name}`: {error}"))
                 .hint("install Git 2.38 or later")),
         }
+    }
+
+    /// A reader starts no child, so it can use pipes, and needs no writable temporary directory.
+    fn read(&mut self) -> io::Result<Output> {
+        let mut child = self
+            .command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        let (stdin, input) = (child.stdin.take(), &self.input);
+        let output = std::thread::scope(|threads| {
+            // If Git ends before it has read everything, its exit code says so.
+            threads.spawn(move || stdin.map(|mut stdin| stdin.write_all(input)));
+            child.wait_with_output()
+        })?;
+        let stderr = String::from_utf8_lossy_owned(output.stderr);
+        Ok(Output { code: output.status.code(), stdout: output.stdout, stderr })
     }
 
     /// Files take the place of pipes, which a child of Git could keep open.

@@ -220,6 +220,13 @@ fn a_windows_euro_sign_is_shown() {
 }
 
 #[test]
+fn a_file_that_belies_its_byte_order_mark_has_a_diff() {
+    let [old, new] = [b"\xef\xbb\xbf\n5 \x80\n", b"\xef\xbb\xbf\n6 \x80\n"]
+        .map(|bytes| Folder::new().with("config/n", &bytes[..]));
+    assert!(render(&old, &new, Extent::Full).ends_with(&["-5 €".into(), "+6 €".into()]));
+}
+
+#[test]
 fn brief_view_keeps_exact_totals_and_the_differing_part_of_long_lines() {
     let folder = |damage: u32| {
         let rows: String = (0..1_000).map(|n| format!("w{n},W,{damage},rare\n")).collect();
