@@ -30,7 +30,7 @@ fn a_few_programs_agree() {
 
 /// One test, because generating the programs takes longer than most of the checks.
 #[test]
-#[ignore = "needs node"]
+#[ignore = "long: needs node; the default tier compares fewer programs"]
 fn two_hundred_programs_cover_the_language_and_agree() {
     let cases = cases(0..200);
     acceptance::assert_covers_the_language(&cases);

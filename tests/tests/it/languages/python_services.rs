@@ -55,7 +55,7 @@ fn a_healthy_flask_service_passes_and_one_with_caught_errors_is_quarantined() ->
 }
 
 #[test]
-#[ignore = "needs python3"]
+#[ignore = "long: needs python3; CI runs the same rollouts with Flask"]
 fn a_healthy_fastapi_service_passes_and_one_that_outlasts_its_clients_is_quarantined() -> Result<()>
 {
     check_rollouts("uvicorn", "were abandoned")

@@ -9,7 +9,7 @@ use crate::cairn;
 use crate::servers::launch::{Server, solo};
 
 #[test]
-#[ignore = "needs chromium and node"]
+#[ignore = "long: needs chromium and node; CI merges two designers' work in `sharing`"]
 fn neither_of_two_designers_loses_the_work_of_the_other() {
     let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
