@@ -445,7 +445,11 @@ fn remove_temp_dirs(code_dir: &Path) -> Result<(), StoreError> {
         let entry = entry.map_err(StoreError::io("list", code_dir))?;
         if entry.file_name().to_string_lossy().starts_with(TEMP_PREFIX) {
             let path = entry.path();
-            std::fs::remove_dir_all(&path).map_err(StoreError::io("remove", &path))?;
+            match std::fs::remove_dir_all(&path) {
+                // A compiler has outlived its agent, and still writes here. The next start removes the rest.
+                Err(error) if error.kind() == std::io::ErrorKind::DirectoryNotEmpty => {}
+                removed => removed.map_err(StoreError::io("remove", &path))?,
+            }
         }
     }
     Ok(())
