@@ -222,6 +222,8 @@ fn choose_salt(nodes: &[NodeId], steps: &[Step], salts: impl Iterator<Item = u64
 
 #[cfg(test)]
 mod tests {
+    use cairn_types::status::{MemberChannel, MemberStatus};
+
     use super::*;
 
     #[test]
@@ -229,7 +231,10 @@ mod tests {
         use crate::command::fixture::{History, version};
         let current = History::released(1).current();
         let planned = |too_old: &[&str]| {
-            let mut status = Status::default();
+            let channels = vec![MemberChannel::idle(&current.channel)];
+            let host =
+                MemberStatus { alive: true, has_games: true, channels, ..Default::default() };
+            let mut status = Status { members: vec![host], ..Status::default() };
             status
                 .coordinator
                 .controllers_before_0_11
