@@ -8,7 +8,7 @@ use tempfile::{Builder, NamedTempFile};
 
 use crate::{create_private_file, rename_over, sync_dir};
 
-/// Who can read a new file.
+/// The read permissions of a new file.
 #[derive(Clone, Copy, Debug)]
 pub enum Readers {
     /// The current user alone.
