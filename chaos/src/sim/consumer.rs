@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use cairn_core::{ConsumerError, Gap, Input, Instance, SessionId, Subscription};
+use cairn_core::{ConsumerError, Gap, Input, Instance, Privilege, SessionId, Subscription};
 use cairn_gossip::{Cursor, VersionVector};
 
 use super::rng::Rng;
@@ -69,6 +69,8 @@ pub(crate) struct PendingAck {
 const OPEN_TIMEOUT: Duration = Duration::from_secs(12);
 /// Duration of a long poll; shorter than any timeout in a node.
 const POLL: Duration = Duration::from_secs(3);
+/// The request id of an ack that a reader's token sends for a game's consumer.
+const READERS_ACK: u64 = u64::MAX;
 
 impl World {
     pub(super) fn add_consumers(&mut self) {
@@ -202,7 +204,19 @@ impl World {
         self.sessions.insert(session, index);
         self.trace.fold(self.now, 13, index as u64, session);
         self.wake_consumer_in(index, timeout);
+        self.ack_as_reader(index, node);
         self.handle(node, open);
+    }
+
+    /// Tries to move a game's stored cursor with a reader's token. A node must refuse, also after a crash.
+    fn ack_as_reader(&mut self, index: usize, node: usize) {
+        let name = self.consumers[index].name.clone();
+        let Some(cursor) = self.nodes[node].disk.cursors.get(&name).cloned() else { return };
+        let privilege = Privilege { is_reader: true, scope: None };
+        self.handle(
+            node,
+            Input::Ack { request: READERS_ACK, name, cursor, instance: None, privilege },
+        );
     }
 
     fn end_poll(&mut self, index: usize) {
@@ -356,11 +370,15 @@ impl World {
             name,
             cursor,
             instance: Some(self.consumers[index].instance.number),
+            privilege: Privilege::default(),
         };
         self.handle(node, ack);
     }
 
     pub(super) fn on_acked(&mut self, node: usize, request: u64, is_stored: bool) {
+        if request == READERS_ACK && is_stored {
+            self.violate("I2", format!("a reader's token moved a game's cursor at node {node}"));
+        }
         let Some(sent) = self.acking.remove(&request) else {
             return;
         };

@@ -8,7 +8,7 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_core::{ActivationRecord, Owner, Ticket};
+use cairn_core::{ActivationRecord, Owner, Privilege, Ticket};
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, Evicted, FetchedKeys,
     FleetId, NodeId, Notice, Paged, Paging, SignedBatch, StoredBundle, Stream, VersionVector, id,
@@ -93,9 +93,10 @@ pub(crate) struct Disk {
     heads: BTreeMap<Digest, BundleHead>,
     envelopes: BTreeMap<Digest, Bytes>,
     blobs: BTreeMap<Digest, Bytes>,
-    cursors: BTreeMap<String, Cursor>,
+    pub(crate) cursors: BTreeMap<String, Cursor>,
     idle: BTreeMap<String, Duration>,
     pub(crate) owners: BTreeMap<String, Owner>,
+    privileges: BTreeMap<String, Privilege>,
     activations: BTreeMap<String, Vec<ActivationRecord>>,
     in_flight: VecDeque<(Requester, Vec<Change>)>,
 }
@@ -261,6 +262,10 @@ impl Disk {
                 self.cursors.remove(&name);
                 self.idle.remove(&name);
                 self.owners.remove(&name);
+                self.privileges.remove(&name);
+            }
+            Change::Agent(cairn_core::Write::Privilege { name, privilege }) => {
+                self.privileges.insert(name, privilege);
             }
             Change::Agent(cairn_core::Write::Owner { name, owner }) => {
                 self.owners.insert(name, owner);
@@ -359,6 +364,7 @@ impl Disk {
             cursors: self.cursors.clone(),
             idle: self.idle.clone(),
             owners: self.owners.clone(),
+            privileges: self.privileges.clone(),
             activations: self.activations.clone(),
         }
     }

@@ -9,10 +9,9 @@ use cairn_client::address::Address;
 use cairn_client::addresses::Addresses;
 use cairn_client::{directive, keys};
 use cairn_merkle::Digest;
-use cairn_ruleset::key::KeyId;
 use cairn_ruleset::trust::Role;
 use cairn_trust::directory;
-use cairn_trust::token::{self, TTL_MAX, TokenError, TokenRole};
+use cairn_trust::token::{self, TTL_MAX, TokenRole};
 use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -22,7 +21,7 @@ const EXAMPLES: &str = "Examples:
   export CAIRN_TOKEN=$(cairn token --keys keys/)      # read access for one hour
   cairn token --keys keys/ --role publisher --ttl 8h  # also publish events and versions";
 
-/// Create a bearer token for the API of remote agents
+/// Create a bearer token for the API of remote agents, with your key's scope
 #[derive(Debug, clap::Args)]
 #[command(before_help = EXAMPLES)]
 pub struct Args {
@@ -51,7 +50,7 @@ struct IssuedToken {
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let dir = directive::key_dir(args.keys.path())?;
     let key = keys::signing_key(&dir, Role::Operator)?;
-    let cluster = cluster(args, &dir, key.public().id())?;
+    let cluster = cluster(args, &dir)?;
     let token = token::issue(&key, &cluster, args.role, args.ttl, SystemTime::now());
     match format {
         Format::Json => output::json(&IssuedToken {
@@ -66,13 +65,9 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 }
 
 /// Returns the cluster's id from the key list. A personal key directory has none, so the address must give it.
-fn cluster(args: &Args, dir: &Path, key: KeyId) -> Result<Digest, Failure> {
+fn cluster(args: &Args, dir: &Path) -> Result<Digest, Failure> {
     let address = args.addr.as_deref().and_then(|text| text.parse::<Addresses>().ok());
     match (directory::open_with(dir, None), address.as_ref().map(Addresses::current)) {
-        (Ok(trusted), _) if trusted.rulesets(key).is_some() => {
-            Err(Failure::usage(TokenError::Scoped { key: key.to_string() }.to_string())
-                .hint("use an operator key that was added without --ruleset"))
-        }
         (Ok(trusted), _) => Ok(trusted.cluster()),
         (Err(error), _) if dir.join(directory::KEYS_LIST).exists() => Err(keys::to_failure(&error)),
         (Err(_), Some(Address::Controller { fingerprint, .. })) => Ok(*fingerprint),

@@ -19,6 +19,7 @@ use crate::input::{Input, NAME_BYTES_MAX};
 use crate::log::Log;
 use crate::output::Output;
 use crate::owner::Owner;
+use crate::privilege::Privilege;
 use crate::status::{ActivationRecord, ChannelStatus, ConsumerStatus};
 
 /// The agent's state as recovered from disk.
@@ -32,6 +33,8 @@ pub struct Recovered {
     pub idle: BTreeMap<String, Duration>,
     /// The last [`Write::Owner`](crate::Write::Owner) of each consumer that has one.
     pub owners: BTreeMap<String, Owner>,
+    /// The last [`Write::Privilege`](crate::Write::Privilege) of each consumer that has one.
+    pub privileges: BTreeMap<String, Privilege>,
     /// The last [`Write::Activations`](crate::Write::Activations) of each channel.
     pub activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
@@ -78,7 +81,7 @@ impl Agent {
         recovered: Recovered,
         seed: u64,
     ) -> Agent {
-        let Recovered { replica, cursors, idle, owners, activations } = recovered;
+        let Recovered { replica, cursors, idle, owners, privileges, activations } = recovered;
         let mut log = Log::new(replica.log.paging());
         replica.dropped.iter().for_each(|prefix| log.skip(prefix));
         log.evicted = replica.evicted.clone();
@@ -119,7 +122,10 @@ impl Agent {
         log.raise_horizon(replica.vector().horizon());
         Agent {
             recovered_directives,
-            consumers: Consumers::new(&config, Cursors::new(&config, cursors, &idle, &owners)),
+            consumers: Consumers::new(
+                &config,
+                Cursors::new(&config, cursors, &idle, &owners, &privileges),
+            ),
             join_wait_max: config.join_wait_max,
             activation: Activation::new(&config, node, activations, stored),
             epoch: replica.epoch(Time::ZERO).0.number,
@@ -149,9 +155,15 @@ impl Agent {
         } = recovered.replica;
         let empty = cairn_gossip::Recovered::empty(node, boot);
         let replica = cairn_gossip::Recovered { channels, notices, heads, bundles, blobs, ..empty };
-        let (cursors, idle, owners) = Default::default();
-        let records =
-            Recovered { replica, cursors, idle, owners, activations: recovered.activations };
+        let (cursors, idle, owners, privileges) = Default::default();
+        let records = Recovered {
+            replica,
+            cursors,
+            idle,
+            owners,
+            privileges,
+            activations: recovered.activations,
+        };
         let mut agent = Agent::new(config, verify, sign, records, seed);
         agent.replica.await_log();
         agent
@@ -267,9 +279,11 @@ impl Agent {
                     self.on_gossip(cairn_gossip::Input::ConsumerWaits, now, out);
                 }
             }
-            Input::Delete { request, name } => self.consumers.delete(request, name, out),
-            Input::Ack { request, name, cursor, instance } => {
-                self.consumers.ack(request, (&name, instance), cursor, &self.log, out)
+            Input::Delete { request, name, privilege } => {
+                self.consumers.delete(request, name, &privilege, out)
+            }
+            Input::Ack { request, name, cursor, instance, privilege } => {
+                self.consumers.ack(request, (&name, instance), cursor, &privilege, &self.log, out)
             }
             Input::Close { session } => {
                 self.pending_opens.retain(|(open, _)| open.session != session);
@@ -474,20 +488,21 @@ impl Agent {
         self.consumers.count()
     }
 
-    /// Returns the status of every consumer, sorted by name. O(consumers × streams).
+    /// Returns the status of every consumer in the scope of `client`, sorted by name. O(consumers × streams).
     #[must_use]
-    pub fn consumers(&self, now: Time) -> Vec<ConsumerStatus> {
+    pub fn consumers(&self, client: &Privilege, now: Time) -> Vec<ConsumerStatus> {
         let delivered = self.log.delivered();
         let behind = |cursor: &Cursor| {
             let seen = self.log.seen(cursor);
             delivered.missing_from(&seen).iter().map(|range| range.last - range.first + 1).sum()
         };
-        let consumers = self.consumers.iter(now).map(|(name, cursor, idle)| ConsumerStatus {
-            name: name.to_owned(),
-            behind_count: behind(cursor),
-            connected: idle.is_none(),
-            idle_ms: idle.unwrap_or_default().as_millis() as u64,
-        });
+        let consumers =
+            self.consumers.iter(client, now).map(|(name, cursor, idle)| ConsumerStatus {
+                name: name.to_owned(),
+                behind_count: behind(cursor),
+                connected: idle.is_none(),
+                idle_ms: idle.unwrap_or_default().as_millis() as u64,
+            });
         consumers.collect()
     }
 

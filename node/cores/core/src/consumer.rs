@@ -27,6 +27,7 @@ use crate::error::ConsumerError;
 use crate::input::{NAME_BYTES_MAX, SessionId, Subscription, TOPICS_MAX, Ticket};
 use crate::log::{Filter, Log};
 use crate::output::{Gap, Output};
+use crate::privilege::Privilege;
 use crate::timing::{INSTANT_AHEAD_MS_MAX, SUBSCRIBED_RETENTION_MS};
 
 /// Number of epochs after which an idle consumer's cursor is renewed, before it can expire.
@@ -141,8 +142,10 @@ impl Consumers {
         log: &Log,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
-        let Subscription { name, cursor, topics, channels, age_max, instance } = subscription;
+        let Subscription { name, cursor, topics, channels, age_max, instance, privilege } =
+            subscription;
         self.admit(id, &name, &topics)?;
+        authorize(&name, self.cursors.privilege(&name), &privilege)?;
         let owner = self.cursors.owner(&name).after_open(instance);
         let owner = owner.ok_or_else(|| ConsumerError::Fenced { name: name.clone() })?;
         let stored = self.cursors.get(&name).cloned();
@@ -167,7 +170,7 @@ impl Consumers {
             // The first cursor must survive a crash too: without it, a consumer that has acked
             // nothing yet would start at a later "now" and lose what was published in between.
             session.phase = Phase::Opening;
-            self.cursors.advance(&name, from, Some(Waiter::Open(id)), out)?;
+            self.cursors.advance(&name, from, Some((Waiter::Open(id), &privilege)), out)?;
         }
         if has_gap {
             session.gap = Some(Gap::UNKNOWN);
@@ -238,13 +241,11 @@ impl Consumers {
         request: u64,
         (name, instance): (&str, Option<u64>),
         cursor: Cursor,
+        privilege: &Privilege,
         log: &Log,
         out: &mut Vec<Output>,
     ) {
-        let result = match instance.is_some_and(|number| self.cursors.owner(name).fences(number)) {
-            true => Err(ConsumerError::Fenced { name: name.to_owned() }),
-            false => self.try_ack(request, name, cursor, log, out),
-        };
+        let result = self.try_ack(request, (name, instance), cursor, privilege, log, out);
         if result.is_err() {
             out.push(Output::Acked { request, result });
         }
@@ -253,11 +254,16 @@ impl Consumers {
     fn try_ack(
         &mut self,
         request: u64,
-        name: &str,
+        (name, instance): (&str, Option<u64>),
         mut cursor: Cursor,
+        privilege: &Privilege,
         log: &Log,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
+        authorize(name, self.cursors.privilege(name), privilege)?;
+        if instance.is_some_and(|number| self.cursors.owner(name).fences(number)) {
+            return Err(ConsumerError::Fenced { name: name.to_owned() });
+        }
         // A consumer that was reset may still know its position.
         let start = self.cursors.is_reset(name).then(|| cursor.clone());
         let Some(stored) = self.cursors.get(name).or(start.as_ref()) else {
@@ -273,7 +279,8 @@ impl Consumers {
         if resolved.is_blocked() || resolved.cursor.len() > STREAMS_MAX {
             return Err(ConsumerError::CursorAhead { streams: resolved.awaited().count() });
         }
-        self.cursors.advance(name, resolved.cursor.clone(), Some(Waiter::Ack(request)), out)?;
+        let request = Some((Waiter::Ack(request), privilege));
+        self.cursors.advance(name, resolved.cursor.clone(), request, out)?;
         self.cursors.touch(name, self.node.now, out);
         let Some((id, open)) = id.and_then(|id| Some((id, self.sessions.get_mut(&id)?))) else {
             return Ok(());
@@ -291,12 +298,23 @@ impl Consumers {
     }
 
     /// See [`Input::Delete`](crate::Input::Delete).
-    pub(crate) fn delete(&mut self, request: u64, name: String, out: &mut Vec<Output>) {
+    pub(crate) fn delete(
+        &mut self,
+        request: u64,
+        name: String,
+        privilege: &Privilege,
+        out: &mut Vec<Output>,
+    ) {
         if !self.contains(&name) && !self.cursors.is_reset(&name) {
             return out.push(Output::Acked {
                 request,
                 result: Err(ConsumerError::UnknownConsumer { name }),
             });
+        }
+        // A consumer without a recorded privilege may be a local game's.
+        let required = self.cursors.privilege(&name).cloned().unwrap_or_default();
+        if let Err(reason) = authorize(&name, Some(&required), privilege) {
+            return out.push(Output::Acked { request, result: Err(reason) });
         }
         if let Some(session) = self.by_name.get(&name).copied() {
             self.end(session, ConsumerError::Deleted { name: name.clone() }, out);
@@ -481,12 +499,16 @@ impl Consumers {
         }
     }
 
-    /// Returns every consumer with its cursor and its idle time, which is `None` while it has a session.
+    /// Returns every consumer in the scope of `client`, with its cursor and its idle time, which is `None` while it
+    /// has a session.
     pub(crate) fn iter(
         &self,
+        client: &Privilege,
         now: Time,
     ) -> impl Iterator<Item = (&str, &Cursor, Option<Duration>)> {
-        let all = self.cursors.iter(now);
+        let all = self.cursors.iter(now).filter(|(name, ..)| {
+            client.includes_scope(self.cursors.privilege(name).unwrap_or(&Privilege::default()))
+        });
         all.map(|(name, cursor, idle)| {
             (name, cursor, (!self.by_name.contains_key(name)).then_some(idle))
         })
@@ -502,6 +524,17 @@ impl Consumers {
             session.check_invariants(self.unacked_max, log);
         }
         self.cursors.check_invariants();
+    }
+}
+
+fn authorize(
+    name: &str,
+    required: Option<&Privilege>,
+    client: &Privilege,
+) -> Result<(), ConsumerError> {
+    match required.is_none_or(|required| client.includes(required)) {
+        true => Ok(()),
+        false => Err(ConsumerError::Forbidden { name: name.to_owned() }),
     }
 }
 

@@ -20,6 +20,7 @@ use crate::error::ConsumerError;
 use crate::input::{SessionId, Ticket};
 use crate::output::{Output, Write};
 use crate::owner::Owner;
+use crate::privilege::Privilege;
 use crate::timing::{RESET_IDLE, SWEEP_PERIOD_MAX};
 
 /// A request that waits for a cursor write.
@@ -38,6 +39,10 @@ struct Consumer {
     /// Whether a gap is unacknowledged. `position` is `None` until the first session after the reset.
     is_reset: bool,
     owner: Owner,
+    /// `None` if no client has created or acknowledged it since the upgrade to release 0.12.
+    privilege: Option<Privilege>,
+    /// Whether `privilege` has changed since the last write began.
+    is_privilege_dirty: bool,
     /// Time of the last use, or of this node's startup.
     last_used: Time,
     /// Idle time accumulated before `last_used`.
@@ -78,6 +83,7 @@ impl Cursors {
         stored: BTreeMap<String, Cursor>,
         idle: &BTreeMap<String, Duration>,
         owners: &BTreeMap<String, Owner>,
+        privileges: &BTreeMap<String, Privilege>,
     ) -> Cursors {
         let mut all: BTreeMap<_, _> = idle.keys().map(|name| (name.clone(), None)).collect();
         all.extend(stored.into_iter().map(|(name, position)| (name, Some(position))));
@@ -86,12 +92,14 @@ impl Cursors {
             let is_reset = position.is_none() || idle_before == RESET_IDLE;
             let is_idle_stored = is_reset || !idle_before.is_zero();
             let owner = owners.get(&name).copied().unwrap_or_default();
+            let privilege = privileges.get(&name).cloned();
             (
                 name,
                 Consumer {
                     position,
                     is_reset,
                     owner,
+                    privilege,
                     idle_before,
                     is_idle_stored,
                     ..Consumer::default()
@@ -147,6 +155,10 @@ impl Cursors {
         }
     }
 
+    pub(crate) fn privilege(&self, name: &str) -> Option<&Privilege> {
+        self.known.get(name)?.privilege.as_ref()
+    }
+
     fn sweep_period(&self) -> Duration {
         (self.idle_max / 8).min(SWEEP_PERIOD_MAX)
     }
@@ -191,7 +203,7 @@ impl Cursors {
     pub(crate) fn remove(&mut self, name: &str, waiter: Option<Waiter>, out: &mut Vec<Output>) {
         let Some(consumer) = self.known.get_mut(name) else { return };
         (consumer.position, consumer.owner, consumer.is_dirty) = (None, Owner::default(), true);
-        consumer.is_reset = false;
+        (consumer.is_reset, consumer.privilege) = (false, None);
         consumer.queued.extend(waiter);
         self.write(name, out);
     }
@@ -236,7 +248,8 @@ impl Cursors {
         })
     }
 
-    /// Sets and persists a consumer's cursor. `waiter` completes once it is durable.
+    /// Sets and persists a consumer's cursor. A client's `request` completes once it is durable, and gives the
+    /// consumer that client's privilege in the same transaction.
     ///
     /// # Errors
     /// Fails if a limit is reached, leaving the cursor unchanged.
@@ -244,7 +257,7 @@ impl Cursors {
         &mut self,
         name: &str,
         position: Cursor,
-        waiter: Option<Waiter>,
+        request: Option<(Waiter, &Privilege)>,
         out: &mut Vec<Output>,
     ) -> Result<(), ConsumerError> {
         if !self.known.contains_key(name) && self.known.len() >= self.consumers_max {
@@ -258,7 +271,12 @@ impl Cursors {
             });
         }
         (consumer.position, consumer.is_dirty, consumer.is_reset) = (Some(position), true, false);
-        consumer.queued.extend(waiter);
+        if let Some((waiter, privilege)) = request {
+            consumer.queued.push(waiter);
+            if consumer.privilege.as_ref() != Some(privilege) {
+                (consumer.privilege, consumer.is_privilege_dirty) = (Some(privilege.clone()), true);
+            }
+        }
         self.write(name, out);
         Ok(())
     }
@@ -276,6 +294,11 @@ impl Cursors {
             Some(cursor) => Write::Cursor { name: name.clone(), cursor },
             None => Write::RemoveConsumer { name: name.clone() },
         }];
+        if std::mem::take(&mut cursor.is_privilege_dirty)
+            && let Some(privilege) = cursor.privilege.clone()
+        {
+            writes.push(Write::Privilege { name: name.clone(), privilege });
+        }
         if self.defects.cursor_in_memory.is_on() {
             writes.clear();
         }

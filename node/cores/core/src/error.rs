@@ -44,6 +44,11 @@ pub enum ConsumerError {
     /// Another instance has taken over the name since this instance's last session.
     #[error("another instance has replaced this one as consumer `{name}`")]
     Fenced { name: String },
+    /// The client lacks the consumer's [`Privilege`](crate::Privilege).
+    #[error(
+        "consumer `{name}` belongs to a client with another role or a wider scope than the token's"
+    )]
+    Forbidden { name: String },
     /// The session has been idle for so long that its last cursor will soon expire.
     #[error("the session has had no event for two epochs")]
     Idle,
@@ -85,6 +90,9 @@ impl ConsumerError {
             ConsumerError::Superseded { .. } => "run one instance per consumer name and node",
             ConsumerError::Fenced { .. } => {
                 "stop this instance, or give each instance its own name"
+            }
+            ConsumerError::Forbidden { .. } => {
+                "choose another name, or delete the consumer on the agent's host with `cairn events consumers --delete NAME`"
             }
             ConsumerError::Idle => "reopen the session, and store its cursor",
             ConsumerError::SessionInUse { .. } => "this is a bug in the agent",

@@ -6,6 +6,7 @@ use cairn_gossip::{Cursor, Time};
 use cairn_merkle::Digest;
 
 use crate::owner::Instance;
+use crate::privilege::Privilege;
 
 /// The id of a consumer or activation transaction. The replica's tickets are a separate namespace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,6 +35,7 @@ pub struct Subscription {
     pub age_max: Option<Duration>,
     /// The client's identity for fencing. If `None`, the client always takes over the name.
     pub instance: Option<Instance>,
+    pub privilege: Privilege,
 }
 
 #[derive(Clone, Debug)]
@@ -63,12 +65,14 @@ pub enum Input {
         cursor: Cursor,
         /// The client's [`Instance::number`].
         instance: Option<u64>,
+        privilege: Privilege,
     },
     /// Deletes a consumer and ends its session. [`Output::Acked`](crate::Output::Acked) follows the fsync.
     Delete {
         /// Correlation id for the response.
         request: u64,
         name: String,
+        privilege: Privilege,
     },
     /// The session's connection has closed. There is no response.
     Close { session: SessionId },

@@ -25,6 +25,7 @@ mod input;
 mod log;
 mod output;
 mod owner;
+mod privilege;
 mod status;
 mod timing;
 
@@ -36,5 +37,6 @@ pub use error::ConsumerError;
 pub use input::{Input, NAME_BYTES_MAX, SessionId, StageFault, Subscription, TOPICS_MAX, Ticket};
 pub use output::{Delivery, Gap, Output, Write};
 pub use owner::{Instance, Owner};
+pub use privilege::Privilege;
 pub use status::{ActivationRecord, ChannelStatus, ConsumerStatus, Pointers, Rejection};
 pub use timing::RESET_IDLE;

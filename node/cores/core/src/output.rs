@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::ConsumerError;
 use crate::input::{SessionId, StageFault, Ticket};
 use crate::owner::Owner;
+use crate::privilege::Privilege;
 use crate::status::ActivationRecord;
 
 /// An effect for the shell to perform. Outputs must be performed in order.
@@ -86,7 +87,9 @@ pub enum Write {
     },
     /// Replaces the owner of a consumer name.
     Owner { name: String, owner: Owner },
-    /// Removes a consumer's cursor, idle time and owner.
+    /// Replaces the privilege that a consumer requires of its clients.
+    Privilege { name: String, privilege: Privilege },
+    /// Removes a consumer's cursor, idle time, owner and privilege.
     RemoveConsumer { name: String },
     /// Replaces a channel's activation history.
     Activations {

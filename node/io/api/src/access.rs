@@ -8,6 +8,8 @@
 //! | publisher, operator, bridge | the signing key, on a controller | the calls of its role and scope in [`crate::routes`]; never events or signals |
 //! | agent | its certificate, on the gossip port | none in this API |
 //!
+//! A token has the scope of the key that signed it, according to the current key list.
+//!
 //! An agent that receives a token therefore cannot use it to change which version is live, except that a
 //! publisher token's health signals can fail a canary.
 
@@ -20,16 +22,14 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
-use cairn_trust::token;
+use cairn_core::Privilege;
+use cairn_trust::token::{self, Grant, TokenRole};
 use cairn_types::problem::Problem;
 
+use crate::caller::Caller;
 use crate::key_access::ClientKeys;
-use crate::key_scope::KeyScope;
 use crate::routes::{ROUTES, Route};
 use crate::{Api, body};
-
-/// The one route on which a token has the scope of the key that signed it, because it restarts servers.
-const REPAIR: &str = "/v1/repair";
 
 /// Middleware that rejects a request unless its token or key authorizes it.
 pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Response {
@@ -40,7 +40,7 @@ pub async fn guard(State(api): State<Api>, request: Request, next: Next) -> Resp
             let (_, _, route) = find_route(&head);
             keys.authorize(&api, route, &mut head).await
         }
-        None => authorize_token(&api, &mut head),
+        None => authorize_token(&api, &mut head).await,
     };
     if let Err(problem) = authorized {
         return refuse(&api, problem, body).await;
@@ -78,7 +78,7 @@ fn find_route(request: &Parts) -> (&str, &str, Option<&'static Route>) {
     (method, path, route)
 }
 
-fn authorize_token(api: &Api, request: &mut Parts) -> Result<(), Problem> {
+async fn authorize_token(api: &Api, request: &mut Parts) -> Result<(), Problem> {
     let (method, path, route) = find_route(request);
     // Plain health probes need no token. Their details require the reader role.
     if route.is_some_and(|route| route.role.is_none()) && request.uri.query().is_none() {
@@ -94,8 +94,9 @@ fn authorize_token(api: &Api, request: &mut Parts) -> Result<(), Problem> {
         header.ok_or_else(|| unauthorized("token-missing", "the request has no bearer token"))?;
     let parts = header.to_str().ok().and_then(|text| text.split_once(' '));
     let token = parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, t)| t);
-    let role = token::check(token.unwrap_or_default(), api.agent.verifier(), SystemTime::now())
-        .map_err(|error| unauthorized(error.code(), &error.to_string()))?;
+    let Grant { role, scope } =
+        token::check(token.unwrap_or_default(), api.agent.verifier(), SystemTime::now())
+            .map_err(|error| unauthorized(error.code(), &error.to_string()))?;
     let Some(route) = route else {
         return match path {
             // An unknown path falls through to the usual 404.
@@ -118,13 +119,9 @@ fn authorize_token(api: &Api, request: &mut Parts) -> Result<(), Problem> {
                 ))
                 .hint(format!("create a token with `cairn token --role {needed}`")))
         }
-        _ if route.path == REPAIR => {
-            let scope = token::signer_scope(token.unwrap_or_default(), api.agent.verifier());
-            if let Some(scope) = scope {
-                request.extensions.insert(KeyScope(scope));
-            }
-            Ok(())
+        _ => {
+            let privilege = Privilege { is_reader: role == TokenRole::Reader, scope };
+            Caller { privilege, has_token: true }.admit(api, route.subject, request).await
         }
-        _ => Ok(()),
     }
 }

@@ -14,22 +14,24 @@ use cairn_types::events::{Ack, Acked, Consumers, Deleted};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 
+use crate::caller::Caller;
 use crate::{Api, body, cursor};
 
-/// Lists the consumers whose cursors this agent stores.
-pub async fn list(State(api): State<Api>) -> Result<Json<Consumers>, Problem> {
-    api.agent.consumers().await.map(Json).map_err(Problem::stopped)
+/// Lists the consumers whose cursors this agent stores, within the caller's scope.
+pub async fn list(State(api): State<Api>, caller: Caller) -> Result<Json<Consumers>, Problem> {
+    api.agent.consumers(caller.privilege).await.map(Json).map_err(Problem::stopped)
 }
 
 /// Deletes a consumer and ends its session. Responds after the fsync.
 ///
 /// # Errors
-/// 404 for an unknown name.
+/// 403 without the consumer's [`cairn_core::Privilege`], 404 for an unknown name.
 pub async fn delete(
     State(api): State<Api>,
     Path(name): Path<String>,
+    caller: Caller,
 ) -> Result<Json<Deleted>, Problem> {
-    match api.agent.delete_consumer(&name).await {
+    match api.agent.delete_consumer(&name, caller.privilege).await {
         Ok(()) => Ok(Json(Deleted { deleted: name })),
         Err(ConsumeError::Refused {
             reason: reason @ ConsumerError::UnknownConsumer { .. },
@@ -43,10 +45,11 @@ pub async fn delete(
 /// Advances the stored cursor, which never moves backward. Responds after the fsync.
 ///
 /// # Errors
-/// 400 for an invalid cursor.
+/// 400 for an invalid cursor, 403 without the consumer's [`cairn_core::Privilege`].
 pub async fn ack(
     State(api): State<Api>,
     Path(name): Path<String>,
+    caller: Caller,
     headers: HeaderMap,
     body: Body,
 ) -> Result<Response, Problem> {
@@ -54,7 +57,7 @@ pub async fn ack(
     let request: Ack = from_json(&bytes)?;
     let vector = cursor::decode(&request.cursor)?;
     let number = instance(&headers)?.map(|instance| instance.number);
-    api.agent.ack(&name, vector, number).await.map_err(to_problem)?;
+    api.agent.ack(&name, vector, number, caller.privilege).await.map_err(to_problem)?;
     Ok(Json(Acked { consumer: name, cursor: request.cursor }).into_response())
 }
 
@@ -93,6 +96,7 @@ pub fn to_problem(error: ConsumeError) -> Problem {
             ConsumerError::CursorFromLaterEpoch { .. } => {
                 (StatusCode::CONFLICT, "cursor-from-later-epoch")
             }
+            ConsumerError::Forbidden { .. } => (StatusCode::FORBIDDEN, "consumer-forbidden"),
             ConsumerError::Fenced { .. } => (StatusCode::CONFLICT, "consumer-replaced"),
             _ => (StatusCode::BAD_REQUEST, "consumer-refused"),
         },

@@ -23,6 +23,7 @@ use futures::Stream;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::caller::Caller;
 use crate::{Api, consumers, cursor, wait};
 
 /// Maximum number of events in one long-poll response.
@@ -84,10 +85,11 @@ pub(super) fn render_payload(payload: &[u8]) -> (Option<Box<RawValue>>, Option<S
 /// reconnecting stream overrides both.
 ///
 /// # Errors
-/// 409 when another session of the same name takes over.
+/// 403 for a channel or a consumer that is not the caller's, 409 when another session of the same name takes over.
 pub async fn consume(
     State(api): State<Api>,
     Query(query): Query<ConsumeQuery>,
+    caller: Caller,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
     let name = query.consumer.ok_or_else(|| {
@@ -116,6 +118,8 @@ pub async fn consume(
             .map(str::to_owned)
             .collect()
     });
+    channels.iter().try_for_each(|channel| caller.check(channel))?;
+    let channels = if channels.is_empty() { caller.served(&api)? } else { channels };
     if cursor.is_none() {
         api.agent.note_consumer(&name);
     }
@@ -123,9 +127,10 @@ pub async fn consume(
     for channel in &channels {
         api.check_event_channel(channel).await.map_err(|problem| problem.field("channel"))?;
     }
+    let privilege = caller.privilege;
     let consumer = api
         .agent
-        .consume(Subscription { name, cursor, topics, channels, age_max, instance })
+        .consume(Subscription { name, cursor, topics, channels, age_max, instance, privilege })
         .await
         .map_err(consumers::to_problem)?;
     let is_stream = headers

@@ -2,23 +2,21 @@
 //!
 //! Each request is checked against the current key list, so a revocation also affects open connections. A
 //! scope limits requests to its rule sets. The exact channel of a change is checked with the signature in
-//! its body, by every node. The handler of an unsigned change applies the [`KeyScope`] itself.
+//! its body, by every node. See [`Caller`] for unsigned requests.
 
 use std::sync::Arc;
 
-use axum::extract::{FromRequestParts as _, MatchedPath};
+use axum::extract::MatchedPath;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
 use cairn_bundle::key::{KeyId, PublicKey};
 use cairn_bundle::trust::{KeyEntry, Keyring, Role};
-use cairn_merkle::Digest;
+use cairn_core::Privilege;
 use cairn_types::problem::Problem;
-use cairn_types::query::{Path, Query};
-use serde::Deserialize;
 
-use crate::key_scope::KeyScope;
-use crate::routes::{KeyAccess, Route, Subject};
-use crate::{Api, stored};
+use crate::Api;
+use crate::caller::Caller;
+use crate::routes::Route;
 
 /// The keys that a connection's client holds, as a request extension.
 #[derive(Clone)]
@@ -50,7 +48,7 @@ impl ClientKeys {
                 None => Ok(()),
             };
         };
-        let KeyAccess { roles, subject } = route.keys;
+        let roles = route.keys;
         let mut scopes = Vec::new();
         for entry in &listed {
             for role in entry.roles.iter().filter(|role| roles.contains(role)) {
@@ -68,19 +66,8 @@ impl ClientKeys {
                 _ => role_missing(route, &listed),
             });
         }
-        let scope = KeyScope(scopes.concat());
-        request.extensions.insert(scope.clone());
-        let Some(target) = target(api, subject, request).await? else { return Ok(()) };
-        let is_covered = match subject {
-            Subject::ExactChannel => scope.covers(&target),
-            _ => scope.0.iter().any(|pattern| ruleset_of(pattern) == target),
-        };
-        if is_covered {
-            return Ok(());
-        }
-        Err(scope
-            .refuse(&target)
-            .hint("choose a channel in that scope with --channel, or use another key"))
+        let privilege = Privilege { is_reader: false, scope: Some(scopes.concat()) };
+        Caller { privilege, has_token: false }.admit(api, route.subject, request).await
     }
 }
 
@@ -90,56 +77,6 @@ fn scope(keyring: &Keyring, key: KeyId, role: Role) -> Option<&[String]> {
         Role::Publisher => keyring.rulesets(key),
         Role::Operator | Role::Bridge | Role::Controller => keyring.scope(key),
     }
-}
-
-fn ruleset_of(channel: &str) -> &str {
-    channel.split_once('/').map_or(channel, |(ruleset, _)| ruleset)
-}
-
-/// The query parameters that can select a rule set.
-#[derive(Deserialize)]
-struct Selection {
-    channel: Option<String>,
-    ruleset: Option<String>,
-    digest: Option<Digest>,
-}
-
-/// Returns the rule set that the route's handler will use, or the channel for [`Subject::ExactChannel`].
-/// Returns `None` if the head of the request selects none.
-async fn target(
-    api: &Api,
-    subject: Subject,
-    request: &mut Parts,
-) -> Result<Option<String>, Problem> {
-    let Query(query) = Query::<Selection>::from_request_parts(request, api).await?;
-    let channel = match (subject, query) {
-        (Subject::Fleet | Subject::SignedBody | Subject::Handler, _)
-        | (Subject::ChannelOrFleet, Selection { channel: None, .. }) => {
-            return Ok(None);
-        }
-        (Subject::Path, _) => {
-            let Path((ruleset, _)) =
-                Path::<(String, String)>::from_request_parts(request, api).await?;
-            return Ok(Some(ruleset));
-        }
-        (Subject::RulesetOrChannel, Selection { ruleset: Some(ruleset), .. }) => {
-            return Ok(Some(ruleset));
-        }
-        (Subject::DigestOrChannel, Selection { digest: Some(digest), .. }) => {
-            let store = api.agent.store().clone();
-            let manifest = tokio::task::spawn_blocking(move || stored::manifest(&store, digest));
-            return match manifest.await.map_err(Problem::stopped)? {
-                Some(manifest) => Ok(Some(manifest.ruleset)),
-                None => Err(stored::unknown_version(digest.to_string())),
-            };
-        }
-        (_, Selection { channel: Some(channel), .. }) => channel,
-        (_, Selection { channel: None, .. }) => api.managed_or_default(None).await?,
-    };
-    Ok(Some(match subject {
-        Subject::ExactChannel => channel,
-        _ => ruleset_of(&channel).to_owned(),
-    }))
 }
 
 fn unlisted(keyring: &Keyring, key: Option<&PublicKey>) -> Problem {
@@ -161,14 +98,13 @@ fn unlisted(keyring: &Keyring, key: Option<&PublicKey>) -> Problem {
 
 fn role_missing(route: &Route, listed: &[&KeyEntry]) -> Problem {
     let (problem, method, path) = (forbidden("role-missing"), route.method.as_str(), route.path);
-    if route.keys.roles.is_empty() {
+    if route.keys.is_empty() {
         return problem.detail(format!("no signing key grants {method} {path}")).hint(
             "run the command on an agent's host, or use a token (`cairn token`) and an address \
              without #FINGERPRINT",
         );
     }
-    let roles: Vec<_> =
-        route.keys.roles.iter().map(|role| format!("{role:?}").to_lowercase()).collect();
+    let roles: Vec<_> = route.keys.iter().map(|role| format!("{role:?}").to_lowercase()).collect();
     let names: Vec<_> = listed.iter().map(|entry| entry.name.as_str()).collect();
     problem
         .detail(format!(

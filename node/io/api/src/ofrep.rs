@@ -32,6 +32,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
+use crate::caller::Caller;
 use crate::{Api, body, etag, targeting};
 
 /// Key suffix that selects a rule's outcomes instead of whether it fires.
@@ -104,6 +105,7 @@ impl Failure {
         let hint = problem.hint.iter().map(|hint| format!("; {hint}"));
         let error_details = hint.fold(problem.to_string(), |all, hint| all + &hint);
         let (error_code, status) = match problem.status {
+            403 => ("GENERAL", StatusCode::FORBIDDEN),
             503 => ("GENERAL", StatusCode::INTERNAL_SERVER_ERROR),
             _ => ("PARSE_ERROR", StatusCode::BAD_REQUEST),
         };
@@ -123,7 +125,7 @@ struct FlagContext {
 }
 
 impl FlagContext {
-    fn read(api: &Api, bytes: &[u8]) -> Result<(FlagContext, Arc<Live>), Failure> {
+    fn read(api: &Api, caller: &Caller, bytes: &[u8]) -> Result<(FlagContext, Arc<Live>), Failure> {
         let parsed = match bytes.trim_ascii() {
             [] => FlagRequest::default(),
             some => from_json(some).map_err(|problem| Failure::from_problem(&problem))?,
@@ -134,12 +136,12 @@ impl FlagContext {
             Some(raw) => serde_json::from_str::<Option<String>>(raw.get())
                 .map_err(|_| Failure::context(format!("`{name}` is {}, not a string", raw.get()))),
         };
-        let live = api.live(text("cairn.channel")?.as_deref()).map_err(|mut problem| {
-            if problem.status != 503 {
-                problem.hint = Some("set `cairn.channel` in the context".to_owned());
-            }
-            Failure::from_problem(&problem)
-        })?;
+        let requested = text("cairn.channel")?;
+        let live = api
+            .channel(requested.as_deref())
+            .map_err(|problem| problem.hint("set `cairn.channel` in the context"))
+            .and_then(|channel| caller.check(channel).and_then(|()| api.live(Some(channel))))
+            .map_err(|problem| Failure::from_problem(&problem))?;
         // Audiences identify a key as the SDKs do. For `bucket` and the seed, negative numbers and UUIDs are hashed
         // like any text, which keeps existing players in their buckets.
         let (player, audience_id) =
@@ -204,13 +206,14 @@ fn attribute<T: DeserializeOwned>(
 pub async fn single(
     State(api): State<Api>,
     Path(key): Path<String>,
+    caller: Caller,
     headers: HeaderMap,
     body: Body,
 ) -> Response {
     let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
-        let (ctx, live) = FlagContext::read(&api, &bytes)?;
+        let (ctx, live) = FlagContext::read(&api, &caller, &bytes)?;
         crate::note_request(&live, &headers);
         let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::from_eval(&error))?;
@@ -232,11 +235,16 @@ pub async fn single(
 
 /// Evaluates every parameter, and every rule whose trigger fields are all in the context. The `ETag` hashes
 /// the response, which also depends on the time and the context.
-pub async fn bulk(State(api): State<Api>, headers: HeaderMap, body: Body) -> Response {
+pub async fn bulk(
+    State(api): State<Api>,
+    caller: Caller,
+    headers: HeaderMap,
+    body: Body,
+) -> Response {
     let result = async {
         let bytes = body::read(&headers, body, BODY_BYTES_MAX).await;
         let bytes = bytes.map_err(|problem| Failure::from_problem(&problem))?;
-        let (ctx, live) = FlagContext::read(&api, &bytes)?;
+        let (ctx, live) = FlagContext::read(&api, &caller, &bytes)?;
         crate::note_request(&live, &headers);
         let scope = live.scope(&ctx.request.location);
         let scope = scope.map_err(|error| Failure::from_eval(&error))?;

@@ -16,6 +16,7 @@ use cairn_types::events::{
 use cairn_types::problem::Problem;
 use serde::Serialize;
 
+use crate::caller::Caller;
 use crate::{Api, body, cursor};
 
 /// Default timeout for reaching the requested durability level.
@@ -93,11 +94,16 @@ impl Settings {
 /// retry with the same `Idempotency-Key`.
 ///
 /// # Errors
-/// 503 if the event was not stored and may be retried, 504 if the outcome is unknown.
-pub async fn single(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+/// 403 outside the caller's scope, 503 if the event was not stored and may be retried, 504 if the outcome is unknown.
+pub async fn single(
+    State(api): State<Api>,
+    caller: Caller,
+    request: Request,
+) -> Result<Response, Problem> {
     let (Parts { headers, .. }, body) = request.into_parts();
     let Publish { topic, channel, payload, key, level, timeout_ms, cursor } =
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
+    caller.check_event(channel.as_deref()).map_err(|problem| problem.field("channel"))?;
     let settings = Settings::parse(&headers, level.as_deref(), timeout_ms, cursor.as_deref())?;
     if let Some(channel) = &channel {
         api.check_event_channel(channel).await.map_err(|problem| problem.field("channel"))?;
@@ -117,7 +123,11 @@ pub async fn single(State(api): State<Api>, request: Request) -> Result<Response
 ///
 /// # Errors
 /// As [`single`]. After a 504 some events may be stored, and a retry with the same key stores the rest.
-pub async fn batch(State(api): State<Api>, request: Request) -> Result<Response, Problem> {
+pub async fn batch(
+    State(api): State<Api>,
+    caller: Caller,
+    request: Request,
+) -> Result<Response, Problem> {
     let (Parts { headers, .. }, body) = request.into_parts();
     let PublishBatch { events, level, timeout_ms, cursor } =
         from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
@@ -134,6 +144,8 @@ pub async fn batch(State(api): State<Api>, request: Request) -> Result<Response,
     let count = events.len();
     let mut all = Vec::with_capacity(count);
     for (index, event) in events.into_iter().enumerate() {
+        let allowed = caller.check_event(event.channel.as_deref());
+        allowed.map_err(|problem| problem.field(format!("events[{index}].channel")))?;
         // Headers cannot contain NUL, so this key cannot collide with a single event's. Without the count, a
         // longer batch under a used key would be rejected for its first events and still publish the others.
         let event = settings.event(

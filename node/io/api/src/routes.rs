@@ -14,8 +14,8 @@ use cairn_types::suggest;
 
 use self::Method::{Delete, Get, Post, Put};
 use self::Subject::{
-    Channel, ChannelOrFleet, DigestOrChannel, ExactChannel, Fleet, Handler, Path, RulesetOrChannel,
-    SignedBody,
+    AllChannels, Channel, ChannelOrFleet, DigestOrChannel, ExactChannel, Fleet, Handler, Path,
+    RulesetOrChannel, SignedBody,
 };
 use crate::{
     Api, bundle, bundles, channels, consumers, dead_letters, evaluate, events, files, heads,
@@ -31,25 +31,22 @@ pub struct Route {
     pub path: &'static str,
     /// The lowest role that a remote client's token must have; `None` if it needs no token.
     pub role: Option<TokenRole>,
-    pub(crate) keys: KeyAccess,
+    /// The roles of the signing keys that may call it.
+    pub(crate) keys: &'static [Role],
+    pub(crate) subject: Subject,
     handler: fn(MethodFilter) -> MethodRouter<Api>,
 }
 
-/// The signing keys that may call a route.
-#[derive(Clone, Copy)]
-pub(crate) struct KeyAccess {
-    pub(crate) roles: &'static [Role],
-    pub(crate) subject: Subject,
-}
-
-/// The part of a request that selects the rule set, which must be in the key's scope.
+/// The part of a request that selects the rule set, which must be in the scope of the client's key or token.
 #[derive(Clone, Copy)]
 pub(crate) enum Subject {
     /// None: the route returns an overview of the fleet. It must change nothing.
     Fleet,
+    /// Every channel, so the client must have no scope.
+    AllChannels,
     /// The body, which is verified against the scope of the key that signed it.
     SignedBody,
-    /// The channels that the handler acts on, which it compares with the request's `KeyScope`.
+    /// The channels or consumers that the handler acts on, which it checks with the request's `Caller`.
     Handler,
     /// `{ruleset}` in the path.
     Path,
@@ -81,77 +78,74 @@ const SIGNERS: &[Role] = &[Role::Publisher, Role::Operator, Role::Bridge];
 const RELEASERS: &[Role] = &[Role::Operator, Role::Bridge];
 const OPERATORS: &[Role] = &[Role::Operator];
 const PUBLISHERS: &[Role] = &[Role::Publisher];
-const NO_KEY: KeyAccess = allow(&[], Fleet);
+const NO_KEY: &[Role] = &[];
 
 /// Every route of the API. The routes that change channels, kill switches and keys need only a reader's
 /// token, because their bodies must be signed. Among keys, only operators may evaluate, because
 /// evaluations count towards health gates.
 #[rustfmt::skip]
 pub static ROUTES: &[Route] = &[
-    route(Get, "/v1/ruleset", READER, allow(SIGNERS, Channel), |method| on(method, ruleset::read)),
-    route(Get, "/v1/params", READER, allow(SIGNERS, Channel), |method| on(method, params::list)),
-    route(Get, "/v1/params/{name}", READER, allow(SIGNERS, Channel), |method| on(method, params::read)),
-    route(Get, "/v1/tables", READER, allow(SIGNERS, Channel), |method| on(method, tables::list)),
-    route(Get, "/v1/tables/{name}", READER, allow(SIGNERS, Channel), |method| on(method, tables::page)),
-    route(Get, "/v1/tables/{name}/{*key}", READER, allow(SIGNERS, Channel), |method| on(method, tables::row)),
-    route(Get, "/v1/files", READER, allow(SIGNERS, Channel), |method| on(method, files::list)),
-    route(Get, "/v1/files/{*path}", READER, allow(SIGNERS, Channel), |method| on(method, files::read)),
-    route(Post, "/v1/evaluate", READER, allow(OPERATORS, ExactChannel), |method| on(method, evaluate::evaluate)),
-    route(Get, "/v1/socket", READER, NO_KEY, |method| on(method, socket::open)),
-    route(Post, "/v1/roll", READER, allow(SIGNERS, Channel), |method| on(method, roll::roll)),
-    route(Get, "/v1/events", READER, NO_KEY, |method| on(method, events::consume)),
-    route(Post, "/v1/events", PUBLISHER, NO_KEY, |method| on(method, publish::single)),
-    route(Post, "/v1/events/batch", PUBLISHER, NO_KEY, |method| on(method, publish::batch)),
-    route(Get, "/v1/events/aside", READER, NO_KEY, |method| on(method, dead_letters::list)),
-    route(Post, "/v1/events/aside", PUBLISHER, NO_KEY, |method| on(method, dead_letters::resolve)),
-    route(Get, "/v1/consumers", READER, NO_KEY, |method| on(method, consumers::list)),
-    route(Delete, "/v1/consumers/{name}", READER, NO_KEY, |method| on(method, consumers::delete)),
-    route(Post, "/v1/consumers/{name}/ack", READER, NO_KEY, |method| on(method, consumers::ack)),
-    route(Get, "/v1/bundle", READER, allow(SIGNERS, DigestOrChannel), |method| on(method, bundle::read)),
-    route(Put, "/v1/bundles", PUBLISHER, allow(PUBLISHERS, SignedBody), |method| on(method, bundles::upload)),
-    route(Get, "/v1/channels", READER, allow(SIGNERS, Fleet), |method| on(method, channels::list)),
-    route(Get, "/v1/channels/{ruleset}/{name}", READER, allow(SIGNERS, Path), |method| on(method, channels::read)),
-    route(Post, "/v1/channels/{ruleset}/{name}", READER, allow(RELEASERS, Path), |method| on(method, channels::propose)),
-    route(Get, "/v1/channels/{ruleset}/{name}/history", READER, allow(SIGNERS, Path), |method| on(method, channels::history)),
-    route(Get, "/v1/channels/{ruleset}/{name}/timeline", READER, allow(SIGNERS, Path), |method| on(method, channels::timeline)),
-    route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, allow(SIGNERS, Path), |method| on(method, channels::rollout)),
-    route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, allow(SIGNERS, Path), |method| on(method, surveys::traffic)),
-    route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, allow(SIGNERS, Path), |method| on(method, surveys::preview)),
-    route(Post, "/v1/signals", PUBLISHER, NO_KEY, |method| on(method, signals::report)),
-    route(Get, "/v1/versions", READER, allow(SIGNERS, RulesetOrChannel), |method| on(method, versions::list)),
-    route(Get, "/v1/heads/{digest}", READER, allow(SIGNERS, Fleet), |method| on(method, heads::read)),
-    route(Get, "/v1/kills", READER, allow(SIGNERS, ChannelOrFleet), |method| on(method, kills::list)),
-    route(Post, "/v1/kills", READER, allow(OPERATORS, SignedBody), |method| on(method, kills::submit)),
-    route(Post, "/v1/receipts", READER, allow(RELEASERS, SignedBody), |method| on(method, receipts::store)),
-    route(Post, "/v1/refusals", PUBLISHER, allow(RELEASERS, Handler), |method| on(method, refusals::report)),
-    route(Post, "/v1/repair", PUBLISHER, allow(OPERATORS, Handler), |method| on(method, repair::run)),
-    route(Get, "/v1/keys", READER, allow(SIGNERS, Fleet), |method| on(method, keys::read)),
-    route(Post, "/v1/keys", READER, allow(SIGNERS, SignedBody), |method| on(method, keys::install)),
-    route(Get, "/v1/status", READER, allow(SIGNERS, Fleet), |method| on(method, status::read)),
-    route(Post, "/ofrep/v1/evaluate/flags", READER, NO_KEY, |method| on(method, ofrep::bulk)),
-    route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, NO_KEY, |method| on(method, ofrep::single)),
-    route(Get, "/openapi.json", READER, NO_KEY, |method| on(method, openapi::read)),
-    route(Get, "/livez", ANYONE, allow(SIGNERS, Fleet), |method| on(method, health::live)),
-    route(Get, "/readyz", ANYONE, allow(SIGNERS, Fleet), |method| on(method, health::ready)),
-    route(Get, "/metrics", READER, NO_KEY, |method| on(method, metrics::read)),
+    route(Get, "/v1/ruleset", READER, SIGNERS, Channel, |method| on(method, ruleset::read)),
+    route(Get, "/v1/params", READER, SIGNERS, Channel, |method| on(method, params::list)),
+    route(Get, "/v1/params/{name}", READER, SIGNERS, Channel, |method| on(method, params::read)),
+    route(Get, "/v1/tables", READER, SIGNERS, Channel, |method| on(method, tables::list)),
+    route(Get, "/v1/tables/{name}", READER, SIGNERS, Channel, |method| on(method, tables::page)),
+    route(Get, "/v1/tables/{name}/{*key}", READER, SIGNERS, Channel, |method| on(method, tables::row)),
+    route(Get, "/v1/files", READER, SIGNERS, Channel, |method| on(method, files::list)),
+    route(Get, "/v1/files/{*path}", READER, SIGNERS, Channel, |method| on(method, files::read)),
+    route(Post, "/v1/evaluate", READER, OPERATORS, ExactChannel, |method| on(method, evaluate::evaluate)),
+    route(Get, "/v1/socket", READER, NO_KEY, ExactChannel, |method| on(method, socket::open)),
+    route(Post, "/v1/roll", READER, SIGNERS, Channel, |method| on(method, roll::roll)),
+    route(Get, "/v1/events", READER, NO_KEY, Handler, |method| on(method, events::consume)),
+    route(Post, "/v1/events", PUBLISHER, NO_KEY, Handler, |method| on(method, publish::single)),
+    route(Post, "/v1/events/batch", PUBLISHER, NO_KEY, Handler, |method| on(method, publish::batch)),
+    route(Get, "/v1/events/aside", READER, NO_KEY, AllChannels, |method| on(method, dead_letters::list)),
+    route(Post, "/v1/events/aside", PUBLISHER, NO_KEY, AllChannels, |method| on(method, dead_letters::resolve)),
+    route(Get, "/v1/consumers", READER, NO_KEY, Handler, |method| on(method, consumers::list)),
+    route(Delete, "/v1/consumers/{name}", READER, NO_KEY, Handler, |method| on(method, consumers::delete)),
+    route(Post, "/v1/consumers/{name}/ack", READER, NO_KEY, Handler, |method| on(method, consumers::ack)),
+    route(Get, "/v1/bundle", READER, SIGNERS, DigestOrChannel, |method| on(method, bundle::read)),
+    route(Put, "/v1/bundles", PUBLISHER, PUBLISHERS, SignedBody, |method| on(method, bundles::upload)),
+    route(Get, "/v1/channels", READER, SIGNERS, Fleet, |method| on(method, channels::list)),
+    route(Get, "/v1/channels/{ruleset}/{name}", READER, SIGNERS, Path, |method| on(method, channels::read)),
+    route(Post, "/v1/channels/{ruleset}/{name}", READER, RELEASERS, Path, |method| on(method, channels::propose)),
+    route(Get, "/v1/channels/{ruleset}/{name}/history", READER, SIGNERS, Path, |method| on(method, channels::history)),
+    route(Get, "/v1/channels/{ruleset}/{name}/timeline", READER, SIGNERS, Path, |method| on(method, channels::timeline)),
+    route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, SIGNERS, Path, |method| on(method, channels::rollout)),
+    route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, SIGNERS, Path, |method| on(method, surveys::traffic)),
+    route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, SIGNERS, Path, |method| on(method, surveys::preview)),
+    route(Post, "/v1/signals", PUBLISHER, NO_KEY, ExactChannel, |method| on(method, signals::report)),
+    route(Get, "/v1/versions", READER, SIGNERS, RulesetOrChannel, |method| on(method, versions::list)),
+    route(Get, "/v1/heads/{digest}", READER, SIGNERS, Fleet, |method| on(method, heads::read)),
+    route(Get, "/v1/kills", READER, SIGNERS, ChannelOrFleet, |method| on(method, kills::list)),
+    route(Post, "/v1/kills", READER, OPERATORS, SignedBody, |method| on(method, kills::submit)),
+    route(Post, "/v1/receipts", READER, RELEASERS, SignedBody, |method| on(method, receipts::store)),
+    route(Post, "/v1/refusals", PUBLISHER, RELEASERS, Handler, |method| on(method, refusals::report)),
+    route(Post, "/v1/repair", PUBLISHER, OPERATORS, Handler, |method| on(method, repair::run)),
+    route(Get, "/v1/keys", READER, SIGNERS, Fleet, |method| on(method, keys::read)),
+    route(Post, "/v1/keys", READER, SIGNERS, SignedBody, |method| on(method, keys::install)),
+    route(Get, "/v1/status", READER, SIGNERS, Fleet, |method| on(method, status::read)),
+    route(Post, "/ofrep/v1/evaluate/flags", READER, NO_KEY, Handler, |method| on(method, ofrep::bulk)),
+    route(Post, "/ofrep/v1/evaluate/flags/{*key}", READER, NO_KEY, Handler, |method| on(method, ofrep::single)),
+    route(Get, "/openapi.json", READER, NO_KEY, Fleet, |method| on(method, openapi::read)),
+    route(Get, "/livez", ANYONE, SIGNERS, Fleet, |method| on(method, health::live)),
+    route(Get, "/readyz", ANYONE, SIGNERS, Fleet, |method| on(method, health::ready)),
+    route(Get, "/metrics", READER, NO_KEY, Fleet, |method| on(method, metrics::read)),
 ];
 
 const fn route(
     method: Method,
     path: &'static str,
     role: Option<TokenRole>,
-    keys: KeyAccess,
+    keys: &'static [Role],
+    subject: Subject,
     handler: fn(MethodFilter) -> MethodRouter<Api>,
 ) -> Route {
     assert!(
-        matches!(method, Get) || keys.roles.is_empty() || !matches!(keys.subject, Fleet),
-        "a route that lets keys change something must apply their scope"
+        matches!(method, Get) || !matches!(subject, Fleet),
+        "a route that changes or evaluates something must apply the client's scope"
     );
-    Route { method, path, role, keys, handler }
-}
-
-const fn allow(roles: &'static [Role], subject: Subject) -> KeyAccess {
-    KeyAccess { roles, subject }
+    Route { method, path, role, keys, subject, handler }
 }
 
 impl Route {

@@ -145,6 +145,7 @@ impl Store {
             cursors: recorded.cursors,
             idle: recorded.idle,
             owners: recorded.owners,
+            privileges: recorded.privileges,
             activations: recorded.activations,
         };
         let journal = Arc::new(journal);

@@ -258,6 +258,9 @@ impl Inner {
                         }
                         cairn_core::Write::Idle { name, idle } => tx.set_idle(name, *idle)?,
                         cairn_core::Write::Owner { name, owner } => tx.set_owner(name, owner)?,
+                        cairn_core::Write::Privilege { name, privilege } => {
+                            tx.set_privilege(name, privilege)?
+                        }
                         cairn_core::Write::RemoveConsumer { name } => tx.remove_consumer(name)?,
                         cairn_core::Write::Activations { channel, records } => {
                             tx.put_activations(channel, records)?;

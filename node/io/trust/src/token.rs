@@ -1,5 +1,5 @@
 //! Bearer tokens for the remote API: JSON Web Tokens (RFC 7519) signed with an operator key using EdDSA
-//! (RFC 8037). Each agent verifies them locally against its key list.
+//! (RFC 8037). Each agent verifies them locally against its key list, which also gives a token its signer's scope.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use cairn_bundle::key::SecretKey;
+use cairn_bundle::trust::Role;
 use cairn_bundle::value::instant_text;
 use cairn_merkle::Digest;
 use serde::de::DeserializeOwned;
@@ -45,6 +46,14 @@ impl fmt::Display for TokenRole {
     }
 }
 
+/// The permissions of a valid token.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Grant {
+    pub role: TokenRole,
+    /// The channel patterns of the signer's key, or else all channels of its rule sets. `None` if it is not limited.
+    pub scope: Option<Vec<String>>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error("it is not a token created by `cairn token`")]
@@ -56,9 +65,6 @@ pub enum TokenError {
         "key {key} is not an operator key in this agent's key list, or its signature is invalid"
     )]
     Untrusted { key: String },
-    /// A token has no scope, so it would lift the key's.
-    #[error("key {key} is limited to rule sets, so it cannot issue tokens")]
-    Scoped { key: String },
     #[error("it expired at {end}, and the time on this agent is {now}")]
     Expired { end: String, now: String },
     /// The lifetime exceeds [`TTL_MAX`].
@@ -72,7 +78,7 @@ impl TokenError {
         match self {
             TokenError::Malformed => "token-malformed",
             TokenError::Foreign { .. } => "token-foreign",
-            TokenError::Untrusted { .. } | TokenError::Scoped { .. } => "token-untrusted",
+            TokenError::Untrusted { .. } => "token-untrusted",
             TokenError::Expired { .. } => "token-expired",
             TokenError::TooLong { .. } => "token-too-long",
         }
@@ -110,21 +116,21 @@ pub fn issue(
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(operator.sign_token(&signed)))
 }
 
-/// Returns a token's role, if a trusted operator signed it for this cluster and it has not expired.
-pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenRole, TokenError> {
+/// Returns a token's permissions, if a trusted operator signed it for this cluster and it has not expired.
+pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<Grant, TokenError> {
     let (header, claims, signed, signature) = parse(token).ok_or(TokenError::Malformed)?;
     let cluster = verifier.cluster();
     if claims.aud != cluster.to_string() {
         let theirs = claims.aud.chars().take(12).collect();
         return Err(TokenError::Foreign { theirs, ours: cluster.short() });
     }
-    let key = verifier.operator(&header.kid);
-    if !key.is_some_and(|key| key.verify_token(signed, &signature)) {
+    // The key and its scope must come from one list: a later one that revokes the key has no scope for it.
+    let keyring = verifier.keyring();
+    let operators = keyring.list().entries.iter().filter(|one| one.roles.contains(&Role::Operator));
+    let key = operators.map(|one| one.key).find(|key| key.id().to_string() == header.kid);
+    let Some(key) = key.filter(|key| key.verify_token(signed, &signature)) else {
         return Err(TokenError::Untrusted { key: header.kid });
-    }
-    if key.is_some_and(|key| verifier.keyring().rulesets(key.id()).is_some()) {
-        return Err(TokenError::Scoped { key: header.kid });
-    }
+    };
     let now = seconds(now);
     if claims.exp <= now {
         return Err(TokenError::Expired { end: format_time(claims.exp), now: format_time(now) });
@@ -135,15 +141,10 @@ pub fn check(token: &str, verifier: &Verifier, now: SystemTime) -> Result<TokenR
     if lifetime > TTL_MAX.as_secs() {
         return Err(TokenError::TooLong { hours: lifetime / 3600 });
     }
-    Ok(claims.role)
-}
-
-/// Returns the channels to which the signer of a [checked](check) token is limited, if it is. An unknown signer has none.
-pub fn signer_scope(token: &str, verifier: &Verifier) -> Option<Vec<String>> {
-    match parse(token).and_then(|(header, ..)| verifier.operator(&header.kid)) {
-        Some(key) => verifier.keyring().scope(key.id()).map(<[String]>::to_vec),
-        None => Some(Vec::new()),
-    }
+    let scope = keyring.scope(key.id()).map(<[String]>::to_vec).or_else(|| {
+        Some(keyring.rulesets(key.id())?.iter().map(|name| format!("{name}/*")).collect())
+    });
+    Ok(Grant { role: claims.role, scope })
 }
 
 fn parse(token: &str) -> Option<(Header, Claims, &str, [u8; 64])> {
@@ -180,7 +181,7 @@ fn format_time(seconds: u64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, Role, SignedKeyList};
+    use cairn_bundle::trust::{KeyEntry, KeyList, Keyring, SignedKeyList};
 
     use super::*;
 
@@ -198,15 +199,19 @@ mod tests {
     }
 
     #[test]
-    fn key_limited_to_rule_sets_cannot_issue_tokens() {
+    fn token_has_the_scope_that_the_current_key_list_gives_its_signer() {
         let (verifier, ci) = (cluster(1), SecretKey::from_seed([3; 32]));
+        let token = issue(&ci, &verifier.cluster(), TokenRole::Reader, TTL_MAX, UNIX_EPOCH);
         let mut draft = verifier.keyring().draft();
         draft.list.entries[1].roles.push(Role::Operator);
         draft.limit_publisher(ci.public().id(), vec!["hunt".to_owned()]).unwrap();
         let list = draft.sign(&SecretKey::from_seed([1; 32])).unwrap();
         verifier.install_list(&list.encode()).unwrap();
-        let token = issue(&ci, &verifier.cluster(), TokenRole::Reader, TTL_MAX, UNIX_EPOCH);
-        assert!(matches!(check(&token, &verifier, UNIX_EPOCH), Err(TokenError::Scoped { .. })));
+        let scope = |token: &str| check(token, &verifier, UNIX_EPOCH).unwrap().scope;
+        assert_eq!(scope(&token), Some(vec!["hunt/*".to_owned()]));
+        let operator = SecretKey::from_seed([2; 32]);
+        let token = issue(&operator, &verifier.cluster(), TokenRole::Reader, TTL_MAX, UNIX_EPOCH);
+        assert_eq!(scope(&token), None);
     }
 
     #[test]
@@ -218,7 +223,9 @@ mod tests {
             let key = SecretKey::from_seed([seed; 32]);
             issue(&key, &own.cluster(), TokenRole::Reader, ttl, now)
         };
-        let code = |token: &str, verifier, now| check(token, verifier, now).map_err(|e| e.code());
+        let code = |token: &str, verifier, now| {
+            check(token, verifier, now).map(|grant| grant.role).map_err(|e| e.code())
+        };
         let token = signed_by(2, hour);
         assert_eq!(code(&token, &own, now), Ok(TokenRole::Reader));
         assert_eq!(code(&token, &own, now + hour), Err("token-expired"));

@@ -1,5 +1,6 @@
 //! Tests of the delivery guarantees, on a synthetic local order.
 
+mod privileges;
 mod repeats;
 
 use cairn_gossip::{
@@ -72,7 +73,7 @@ impl Harness {
             first_copies: BTreeMap::new(),
             consumers: Consumers::new(
                 &config,
-                Cursors::new(&config, stored.collect(), &idle, &[].into()),
+                Cursors::new(&config, stored.collect(), &idle, &[].into(), &[].into()),
             ),
             out: Vec::new(),
             now: Time::ZERO,
@@ -132,7 +133,14 @@ impl Harness {
     }
 
     fn ack(&mut self, request: u64, name: &str, cursor: Cursor) {
-        self.consumers.ack(request, (name, None), cursor, &self.log, &mut self.out);
+        self.consumers.ack(
+            request,
+            (name, None),
+            cursor,
+            &Privilege::default(),
+            &self.log,
+            &mut self.out,
+        );
     }
 
     fn close(&mut self, session: SessionId) {
@@ -181,7 +189,8 @@ impl Harness {
                     .join(" "),
             },
             Output::Persist { ticket, writes } => match writes.as_slice() {
-                [Write::Cursor { cursor, .. }] => {
+                [Write::Cursor { cursor, .. }]
+                | [Write::Cursor { cursor, .. }, Write::Privilege { .. }] => {
                     let sum: u64 = seen(cursor).iter().map(|(_, seq)| seq).sum();
                     format!("write {} at {sum}", ticket.0)
                 }
@@ -624,7 +633,7 @@ fn unused_names_expire_and_their_idle_time_outlives_a_restart() {
     let mut harness = Harness {
         consumers: Consumers::new(
             &config,
-            Cursors::new(&config, stored.into(), &idle.into(), &[].into()),
+            Cursors::new(&config, stored.into(), &idle.into(), &[].into(), &[].into()),
         ),
         ..Harness::new(&[])
     };
@@ -656,7 +665,7 @@ fn deletion_closes_session_and_follows_pending_write() {
     let mut harness = Harness::new(&[("a", Cursor::new())]);
     harness.open(7, "a", None);
     harness.ack(50, "a", Cursor::new());
-    harness.consumers.delete(51, "a".to_owned(), &mut harness.out);
+    harness.consumers.delete(51, "a".to_owned(), &Privilege::default(), &mut harness.out);
     assert_eq!(harness.outputs(), ["opened 7", "write 1 at 0", "closed 7: Deleted"]);
     harness.persisted(1);
     assert_eq!(harness.outputs(), [r#"[RemoveConsumer { name: "a" }]"#, "acked 50"]);

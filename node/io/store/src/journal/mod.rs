@@ -15,7 +15,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use cairn_core::{ActivationRecord, Owner};
+use cairn_core::{ActivationRecord, Owner, Privilege};
 use cairn_gossip::directive::HISTORY_MAX;
 use cairn_gossip::earlier_formats::{CursorV1, SignedBatchV1};
 use cairn_gossip::{
@@ -49,6 +49,8 @@ const CURSORS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("cursors"
 const IDLE: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumers_idle_s");
 /// Ownership of each consumer name.
 const OWNERS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_owners");
+/// The privilege that each consumer requires of its clients. Releases before 0.12 ignore this table.
+const PRIVILEGES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("consumer_privileges");
 const ACTIVATIONS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("activations");
 
 /// The directives that this node received, by channel and generation. Informational only.
@@ -63,6 +65,7 @@ pub(crate) struct Snapshot {
     pub(crate) cursors: BTreeMap<String, Cursor>,
     pub(crate) idle: BTreeMap<String, Duration>,
     pub(crate) owners: BTreeMap<String, Owner>,
+    pub(crate) privileges: BTreeMap<String, Privilege>,
     pub(crate) activations: BTreeMap<String, Vec<ActivationRecord>>,
 }
 
@@ -124,6 +127,7 @@ impl Journal {
         tx.open_table(ACTIVATIONS).map_err(StoreError::database("open activations"))?;
         tx.open_table(HISTORY).map_err(StoreError::database("open history"))?;
         tx.open_table(OWNERS).map_err(StoreError::database("open owners"))?;
+        tx.open_table(PRIVILEGES).map_err(StoreError::database("open privileges"))?;
         evicted::init(&tx)?;
         versions::init(&tx)?;
         retained::init(&tx)?;
@@ -207,6 +211,10 @@ impl Journal {
             cursors,
             idle,
             owners: read_all("consumer_owners", &open_table("open owners", OWNERS)?)?,
+            privileges: read_all(
+                "consumer_privileges",
+                &open_table("open privileges", PRIVILEGES)?,
+            )?,
             activations: read_all("activations", &open_table("open activations", ACTIVATIONS)?)?,
         })
     }
@@ -436,6 +444,10 @@ impl WriteTx<'_> {
         self.put(OWNERS, "consumer_owners", name, owner)
     }
 
+    pub(crate) fn set_privilege(&mut self, name: &str, row: &Privilege) -> Result<(), StoreError> {
+        self.put(PRIVILEGES, "consumer_privileges", name, row)
+    }
+
     pub(crate) fn set_forwarded(&mut self, events: &VersionVector) -> Result<(), StoreError> {
         self.put(meta::META, "meta", "forwarded", events)
     }
@@ -443,6 +455,7 @@ impl WriteTx<'_> {
     pub(crate) fn remove_consumer(&mut self, name: &str) -> Result<(), StoreError> {
         self.remove(CURSORS, name)?;
         self.remove(OWNERS, name)?;
+        self.remove(PRIVILEGES, name)?;
         self.remove(IDLE, name)
     }
 

@@ -96,6 +96,29 @@ fn rows_match_golden_file_and_are_recovered() {
 }
 
 #[test]
+fn consumer_privileges_match_golden_file_and_outlast_a_reset() {
+    let dir = tempfile::tempdir().unwrap();
+    let state = dir.path().join("state");
+    let staging =
+        cairn_core::Privilege { is_reader: true, scope: Some(vec!["hunt/staging".into()]) };
+    let all = [("game".to_owned(), Default::default()), ("tool".to_owned(), staging)];
+    let writes =
+        all.clone().map(|(name, privilege)| cairn_core::Write::Privilege { name, privilege });
+    open(&state).unwrap().write(vec![], writes.into());
+    let actual = {
+        let database = redb::Database::open(state.join("cairn.redb")).unwrap();
+        rows::<&str>(&database.begin_read().unwrap(), "consumer_privileges")
+    };
+    assert_eq!(actual.join("\n") + "\n", include_str!("rows-0.12.txt"));
+
+    let mut fixture = open(&state).unwrap();
+    fixture.store.reset_cursors(&mut fixture.recovered).unwrap();
+    fixture.write(vec![], vec![cairn_core::Write::RemoveConsumer { name: "game".into() }]);
+    drop(fixture);
+    assert_eq!(Vec::from_iter(open(&state).unwrap().recovered.privileges), all[1..]);
+}
+
+#[test]
 fn rows_added_in_0_6_are_written_recovered_and_expired() {
     use cairn_gossip::evicted::Label;
     use cairn_gossip::{Displaced, Evicted, FetchedKeys, KeyKind, NodeId};

@@ -213,7 +213,14 @@ fn fenced_instance_affects_neither_session_nor_cursor() {
             .subscribe(session, Subscription { name: "a".into(), instance, ..Default::default() });
     }
     harness.events(1, 1..=1);
-    harness.consumers.ack(50, ("a", Some(1)), cursor(&[(1, 1)]), &harness.log, &mut harness.out);
+    harness.consumers.ack(
+        50,
+        ("a", Some(1)),
+        cursor(&[(1, 1)]),
+        &Privilege::default(),
+        &harness.log,
+        &mut harness.out,
+    );
     assert_eq!(harness.outputs(), ["closed 9: Fenced", "8 gets 1/1", "refused 50: Fenced"]);
 }
 

@@ -56,14 +56,16 @@ impl EventLoop {
                 io.publishers.publish(events, trace, reply, fx)
             }
             Request::Consume { request, reply } => io.consumers.open(request, reply, core, fx),
-            Request::Ack { name, cursor, instance, reply } => {
-                io.consumers.ack(name, cursor, instance, reply, fx)
+            Request::Ack { name, cursor, instance, privilege, reply } => {
+                io.consumers.ack(name, cursor, instance, privilege, reply, fx)
             }
-            Request::Consumers { reply } => drop(reply.send(Consumers {
-                consumers: core.consumers(now),
+            Request::Consumers { privilege, reply } => drop(reply.send(Consumers {
+                consumers: core.consumers(&privilege, now),
                 limit: core.consumers_count().1,
             })),
-            Request::DeleteConsumer { name, reply } => io.consumers.delete(name, reply, fx),
+            Request::DeleteConsumer { name, privilege, reply } => {
+                io.consumers.delete(name, privilege, reply, fx)
+            }
             Request::Event { dot, reply } => drop(reply.send(io.consumers.event(replica, &dot))),
             Request::EventChannel { channel, reply } => {
                 drop(reply.send(crate::agent::EventChannel {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 
-use cairn_core::{Agent, ConsumerError, Gap, Input, SessionId, Subscription};
+use cairn_core::{Agent, ConsumerError, Gap, Input, Privilege, SessionId, Subscription};
 use cairn_gossip::{Batch, Cursor, Dot, Event, Replica};
 use cairn_store::{Store, StoreError};
 use tokio::sync::{mpsc, oneshot};
@@ -123,18 +123,25 @@ impl Consumers {
         name: String,
         cursor: Cursor,
         instance: Option<u64>,
+        privilege: Privilege,
         reply: AckReply,
         fx: &mut Effects,
     ) {
         let request = self.next_id();
         self.acks.insert(request, (name.clone(), reply));
-        fx.input(Input::Ack { request, name, cursor, instance });
+        fx.input(Input::Ack { request, name, cursor, instance, privilege });
     }
 
-    pub(crate) fn delete(&mut self, name: String, reply: AckReply, fx: &mut Effects) {
+    pub(crate) fn delete(
+        &mut self,
+        name: String,
+        privilege: Privilege,
+        reply: AckReply,
+        fx: &mut Effects,
+    ) {
         let request = self.next_id();
         self.acks.insert(request, (name.clone(), reply));
-        fx.input(Input::Delete { request, name });
+        fx.input(Input::Delete { request, name, privilege });
     }
 
     pub(crate) fn on_acked(&mut self, request: u64, result: Result<(), ConsumerError>) {

@@ -20,6 +20,7 @@ use cairn_control::fleet::election::Candidacy;
 use cairn_control::records::kill::Kill;
 use cairn_control::rollout::{Agenda, Evidence, Query, Reading};
 use cairn_coordinator::{Coordinator, Leadership};
+use cairn_core::Privilege;
 use cairn_gossip::{ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice};
 use cairn_runtime::live::{Live, LiveTable};
 use cairn_store::Store;
@@ -284,16 +285,21 @@ impl AgentHandle {
         self.request(|reply| Request::Consume { request, reply }).await?
     }
 
-    /// Returns the consumers whose cursors this agent stores.
-    pub async fn consumers(&self) -> Result<Consumers, Stopped> {
-        self.request(|reply| Request::Consumers { reply }).await
+    /// Returns the consumers whose cursors this agent stores, within the scope of `privilege`.
+    pub async fn consumers(&self, privilege: Privilege) -> Result<Consumers, Stopped> {
+        self.request(|reply| Request::Consumers { privilege, reply }).await
     }
 
     /// Deletes a consumer and ends its session. Returns once the deletion is fsynced.
-    pub async fn delete_consumer(&self, name: &str) -> Result<(), ConsumeError> {
+    pub async fn delete_consumer(
+        &self,
+        name: &str,
+        privilege: Privilege,
+    ) -> Result<(), ConsumeError> {
         let space = self.store().check_record_space();
         space.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
-        self.request(|reply| Request::DeleteConsumer { name: name.to_owned(), reply }).await?
+        self.request(|reply| Request::DeleteConsumer { name: name.to_owned(), privilege, reply })
+            .await?
     }
 
     /// Advances a consumer's stored cursor, and returns once it is fsynced. A cursor never moves backward.
@@ -302,11 +308,12 @@ impl AgentHandle {
         name: &str,
         cursor: Cursor,
         instance: Option<u64>,
+        privilege: Privilege,
     ) -> Result<(), ConsumeError> {
         let space = self.store().check_record_space();
         space.map_err(|full| ConsumeError::DiskFull { reason: full.to_string() })?;
-        self.request(|reply| Request::Ack { name: name.to_owned(), cursor, instance, reply })
-            .await?
+        let name = name.to_owned();
+        self.request(|reply| Request::Ack { name, cursor, instance, privilege, reply }).await?
     }
 
     /// Returns whether a controller would record this node's stop.

@@ -81,13 +81,16 @@ pub(crate) enum Request {
         name: String,
         cursor: Cursor,
         instance: Option<u64>,
+        privilege: cairn_core::Privilege,
         reply: oneshot::Sender<Result<(), ConsumeError>>,
     },
     Consumers {
+        privilege: cairn_core::Privilege,
         reply: oneshot::Sender<Consumers>,
     },
     DeleteConsumer {
         name: String,
+        privilege: cairn_core::Privilege,
         reply: oneshot::Sender<Result<(), ConsumeError>>,
     },
     AddBundle {

@@ -81,7 +81,7 @@ async fn stored_cursor_survives_restart() {
     for _ in 0..4 {
         deliveries.push(next(&mut session).await);
     }
-    agent.ack("game", deliveries[1].cursor.clone(), None).await.unwrap();
+    agent.ack("game", deliveries[1].cursor.clone(), None, Default::default()).await.unwrap();
     agent.shutdown().await;
     assert!(session.recv().await.is_none());
 

@@ -46,7 +46,7 @@ async fn consumer_offline_past_retention_gets_gap_and_resumes() {
     agent.publish_event(event("spawn", "3")).await.unwrap();
     let delivery = next(&mut session).await;
     assert_eq!(delivery.event.payload, "3");
-    agent.ack("game", delivery.cursor, None).await.unwrap();
+    agent.ack("game", delivery.cursor, None, Default::default()).await.unwrap();
     assert_eq!(consumer(&agent, "game").await.gap(), None, "the gap is reported once");
     assert!(agent.metrics().encode().contains("cairn_consumer_gaps_total 1\n"));
     agent.shutdown().await;
