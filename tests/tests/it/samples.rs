@@ -213,7 +213,7 @@ async fn check_operator_files(fleet: &Fleet, expected: &Expected) -> Result<()> 
     let verifier = Verifier::new(directory::open_with(&fleet.path("keys"), None)?);
     let text = fs::read_to_string(fleet.path("token.jwt"))?;
     let valid_at = UNIX_EPOCH + Duration::from_secs(expected.token_issued + 60);
-    let role = token::check(text.trim(), &verifier, valid_at);
+    let role = token::check(text.trim(), &verifier, valid_at).map(|grant| grant.role);
     ensure!(role == Ok(TokenRole::Publisher), "the token gives {role:?}");
     Ok(())
 }

@@ -40,6 +40,7 @@ mod socket;
 mod startup;
 mod tabs;
 mod targeting;
+mod tokens;
 mod transcripts;
 mod tutorial;
 mod webhooks;

@@ -91,7 +91,10 @@ fn golden_token_verifies_and_is_reproduced() {
     let operator = directory::read_key(&home.path().join("keys/operator.key")).unwrap();
     let issued = UNIX_EPOCH + Duration::from_secs(1_798_422_794);
     let (role, ttl) = (TokenRole::Publisher, Duration::from_secs(3_600));
-    assert_eq!(token::check(golden.trim(), &verifier, issued), Ok(role));
+    assert_eq!(
+        token::check(golden.trim(), &verifier, issued),
+        Ok(token::Grant { role, scope: None })
+    );
     assert_eq!(token::issue(&operator, &verifier.cluster(), role, ttl, issued), golden.trim());
 }
 

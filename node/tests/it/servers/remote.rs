@@ -204,7 +204,7 @@ async fn each_role_is_authorized_only_for_its_routes() {
     node.stop().await;
 }
 
-fn write_self_signed_cert(dir: &Path) {
+pub(super) fn write_self_signed_cert(dir: &Path) {
     let pair = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     write(&dir.join("api.crt"), &pair.cert.pem());
     write(&dir.join("api.key"), &pair.signing_key.serialize_pem());

@@ -186,14 +186,6 @@ impl Verifier {
         Some(signer)
     }
 
-    /// Returns the operator key with this id.
-    pub fn operator(&self, id: &str) -> Option<PublicKey> {
-        let keyring = self.keyring.load();
-        let listed = keyring.list().entries.iter();
-        let mut operators = listed.filter(|entry| entry.roles.contains(&Role::Operator));
-        operators.find(|entry| entry.key.id().to_string() == id).map(|entry| entry.key)
-    }
-
     /// Verifies the digest and signatures of an encoded envelope, and returns its manifest. Revoked publishers
     /// are accepted: a node retains only the digests that a valid head or a channel's record names.
     pub fn open_envelope(&self, digest: &Digest, bytes: &[u8]) -> Result<Manifest, String> {
