@@ -29,7 +29,8 @@ Usage: cargo xtask package [deb|tar|image]... [--target TRIPLE] [--binary FILE] 
        cargo xtask package games [c|csharp|nuget|java|wheel|go|npm]... [--library FILE] [--into DIR]
 
   deb            cairn_VERSION_ARCH.deb: binary, unit, configuration file, completions, man pages
-  tar            the same files for other systems, as cairn-VERSION-ARCH.tar.gz;
+  tar            the same files for other systems, as cairn-VERSION-ARCH.tar.gz, with the
+                 configuration file as cairn.toml.example;
                  for macOS and Windows, the binary in cairn-VERSION-OS-ARCH.tar.gz or .zip
   image          cairn-VERSION-ARCH.oci.tar, for `podman load` and `docker load`
   --target TRIPLE
@@ -187,6 +188,8 @@ impl Package {
         let mut tar = Command::new("tar");
         tar.args(["--create", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"])
             .arg(format!("--mtime=@{}", source_date()?))
+            // Unpacking over an installation must keep its settings, and the owner of its keys' directory.
+            .args(["--transform=s,/cairn[.]toml$,&.example,", "--exclude=./etc/cairn/trust"])
             .arg(format!("--transform=s,^[.],{name},"))
             .args(["--use-compress-program", level, "--file"])
             .arg(self.into.join(format!("{name}.tar.gz")))

@@ -129,14 +129,18 @@ dpkg --purge cairn
 fails test -e /var/lib/cairn
 test -f /etc/cairn/trust/root.pub
 
-# The archive has the same files.
+# The archive has the same files, but its settings are an example.
+rm -r /etc/cairn
 tar -xzf cairn-*.tar.gz -C / --strip-components=1
 systemd-sysusers cairn.conf
 systemctl daemon-reload
-echo 'channels = ["treasure_hunt/prod"]' >> /etc/cairn/cairn.toml
-echo 'embedded = true' >> /etc/cairn/cairn.toml
+test -f /etc/cairn/cairn.toml.example
+cairn setup --keys other-keys --channel treasure_hunt/prod --advertise 127.0.0.1:7601
+before=$(cat /etc/cairn/cairn.toml; stat -c '%a %U' /etc/cairn/trust)
+tar -xzf cairn-*.tar.gz -C / --strip-components=1
+test "$before" = "$(cat /etc/cairn/cairn.toml; stat -c '%a %U' /etc/cairn/trust)"
 systemctl start cairn
-cairn status
+CAIRN_KEYS=other-keys cairn status
 "#;
 
 /// Runs the image in a private network namespace, to avoid port conflicts.
