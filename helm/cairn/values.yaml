@@ -69,7 +69,8 @@ controllers:
   secret: ""
 
   # A persistent volume for each controller, which keeps events and the versions over the etcd budget when all pods
-  # are lost. An embedded controller always has one. Kubernetes does not let these values change after the install.
+  # are lost. An embedded controller always has one, and `cairn setup` enables it for the others. Kubernetes does not
+  # let these values change after the install, which is why the default is false.
   persistence:
     enabled: false
     size: 4Gi
@@ -92,8 +93,9 @@ agents:
   # Host directory, such as /run/cairn, in which DaemonSet agents share their socket and the live rules with game
   # pods that are not on the host network. The chart creates it. It holds no key.
   sharedDirectory: ""
-  # Host directory, owned by user 65532, that preserves a node's identity and events when its pod is deleted.
-  # If empty, they are lost with the pod, and the next pod synchronizes from its peers.
+  # Host directory that keeps a DaemonSet agent's identity, events and cursors when its pod is replaced. If empty, the
+  # chart creates one for the fleet in /var/lib/cairn-agents. Your own must exist, and belong to user 65532. With
+  # `none`, they are lost with the pod.
   hostDirectory: ""
   # Start the game before its sidecar has a version of every channel. For games that ship with fallback rules.
   startWithoutRules: false

@@ -41,6 +41,8 @@ The hint lists files, never a directory: the key directory also holds root.key.
 {{- fail "new controllers would use etcd while the embedded one still runs: upgrade with controllers.replicas 1 first, then again without it" }}
 {{- else if not (or $wasEmbedded $etcd.endpoints) }}
 {{- fail "etcd.endpoints is missing, but this release's controllers use etcd: pass the values file that has it" }}
+{{- else if and $etcd.endpoints $.Values.controllers.persistence.enabled (not .spec.volumeClaimTemplates) }}
+{{- fail (printf "controllers.persistence.enabled is true, but these controllers have no volumes, and Kubernetes cannot add them to a StatefulSet: set it to false, or first run `kubectl delete statefulset/%s --namespace %s --cascade orphan`, which keeps the pods" .metadata.name .metadata.namespace) }}
 {{- end }}
 {{- end }}
 {{- if and .Values.agents.sharedDirectory (eq .Values.agents.mode "sidecar") }}

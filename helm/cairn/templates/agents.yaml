@@ -1,5 +1,9 @@
 {{- include "cairn.checks" . }}
 {{- if eq .Values.agents.mode "daemonset" }}
+{{- $states := "/var/lib/cairn-agents" }}{{ $release := printf "%s.%s" .Release.Namespace .Release.Name }}
+{{- /* The value may be as short as this, and completing it must not change the directory. */}}
+{{- $fleet := trunc 12 .Values.fleet }}
+{{- $state := .Values.agents.hostDirectory }}{{ $shared := .Values.agents.sharedDirectory }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -20,12 +24,24 @@ spec:
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       {{- include "cairn.pod" (list . .Values.agents) | nindent 6 }}
-      {{- if .Values.agents.sharedDirectory }}
+      {{- if or $shared (not $state) }}
       initContainers:
-        # The kubelet creates the directory for root. This container mounts nothing else.
-        - name: shared-directory
+        # The kubelet creates host directories for root.
+        - name: host-directories
           {{- include "cairn.image" . | nindent 10 }}
-          args: [__host-directory, --owner=65532, /run/cairn]
+          args:
+            - __host-directory
+            - --owner=65532
+            {{- if not $state }}
+            - --release={{ $states }}/{{ $release }}
+            - --trust=/etc/cairn/trust
+            {{- with $fleet }}
+            - --fleet={{ . }}
+            {{- end }}
+            {{- end }}
+            {{- if $shared }}
+            - /run/cairn
+            {{- end }}
           resources: {{ toJson .Values.agents.resources }}
           securityContext:
             runAsNonRoot: false
@@ -35,16 +51,23 @@ spec:
             capabilities: {drop: [ALL], add: [CHOWN, DAC_OVERRIDE]}
           volumeMounts:
             - {name: cairn-run, mountPath: /run/cairn}
+            {{- if not $state }}
+            - {name: cairn-states, mountPath: {{ $states }}}
+            - {name: cairn-trust, mountPath: /etc/cairn/trust, readOnly: true}
+            {{- end }}
       {{- end }}
       containers:
         - {{ include "cairn.agent" (list . "daemonset") | nindent 10 | trim }}
       volumes:
-        {{- with .Values.agents.hostDirectory }}
-        - {name: cairn-state, hostPath: {path: {{ . | quote }}, type: Directory}}
-        {{- else }}
+        {{- if not $state }}
+        - {name: cairn-state, hostPath: {path: {{ $states }}/{{ $fleet | default $release }}, type: DirectoryOrCreate}}
+        - {name: cairn-states, hostPath: {path: {{ $states }}, type: DirectoryOrCreate}}
+        {{- else if eq $state "none" }}
         - {name: cairn-state, emptyDir: {}}
+        {{- else }}
+        - {name: cairn-state, hostPath: {path: {{ $state | quote }}, type: Directory}}
         {{- end }}
-        {{- with .Values.agents.sharedDirectory }}
+        {{- with $shared }}
         - {name: cairn-run, hostPath: {path: {{ . | quote }}, type: DirectoryOrCreate}}
         {{- else }}
         - {name: cairn-run, emptyDir: {}}

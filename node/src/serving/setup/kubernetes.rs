@@ -196,11 +196,8 @@ fn values(args: &Args, fleet: FleetId) -> String {
         "trust:\n  secret: cairn-trust\n\
          bridge:\n  secret: cairn-bridge\n\
          agents:\n  sharedDirectory: /run/cairn\n\
-         controllers:\n  serveChannels: false\n",
+         controllers:\n  serveChannels: false\n  persistence:\n    enabled: true\n",
     );
-    if args.etcd.is_empty() {
-        text.push_str("  persistence:\n    enabled: true\n");
-    }
     if let Some(image) = &args.image {
         text.push_str(&format!("image:\n  repository: {}\n", json!(image)));
     }

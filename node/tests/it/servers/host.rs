@@ -350,3 +350,35 @@ fn host_directory_with_unrelated_files_is_left_unchanged() {
     );
     assert!(!home.path().join("games").exists());
 }
+
+#[test]
+fn host_state_follows_its_fleet_and_not_the_name_of_a_release() {
+    let home = tempfile::tempdir().unwrap();
+    let (cli, path) = (cairn().dir(&home), |name: &str| home.path().join(name));
+    let (fleet, other) = ("ab".repeat(6), "cd".repeat(6));
+    let owner = rustix::process::geteuid().as_raw();
+    let prepare = cli.args(&format!("__host-directory --owner={owner} --release=host/games.one"));
+    cli.ok("keys new keys");
+    cli.ok("keys new new-keys");
+    let install = || {
+        fs::create_dir(path("host/games.one/state")).unwrap();
+        fs::write(path("host/games.one/state/fleet"), "ab".repeat(16) + "\n").unwrap();
+    };
+    prepare.ok("--trust=keys");
+    install();
+
+    prepare.ok("--trust=keys");
+    prepare.ok(&format!("--trust=keys --fleet={other}"));
+    assert!(
+        path("host/games.one/state").exists() && !path(&format!("host/{other}/state")).exists()
+    );
+    prepare.ok(&format!("--trust=keys --fleet={fleet}"));
+    assert!(path(&format!("host/{fleet}/state/fleet")).exists());
+
+    for keys in ["new-keys", "keys"] {
+        install();
+        prepare.ok(&format!("--trust={keys}"));
+        assert!(!path("host/games.one/state").exists());
+        assert!(path("host/games.one/state.replaced/fleet").exists());
+    }
+}

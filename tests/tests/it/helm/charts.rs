@@ -95,15 +95,16 @@ fn helm_versions_render_identically_and_containers_are_unprivileged() {
     let all = render(Helm::Four, "cairn", &CAIRN_VALUES);
     let count = |part: &str| all.matches(part).count();
     let containers = count("image: ");
-    assert_eq!(containers, 3, "{all}");
+    assert_eq!(containers, 4, "{all}");
     assert_eq!(count("CAIRN_AWAIT_CONTROLLER"), 1, "only the DaemonSet");
     for guard in [
         "allowPrivilegeEscalation: false",
         "readOnlyRootFilesystem: true",
-        "capabilities: {drop: [ALL]}",
+        "capabilities: {drop: [ALL]",
     ] {
         assert_eq!(count(guard), containers, "{guard}");
     }
+    assert_eq!(count("add: ["), 1, "only the container that prepares the host directories");
     // Releasing a rule set must not change any pod spec.
     for absent in ["checksum", "RulesetRelease\n", "treasure_hunt-"] {
         assert_eq!(count(absent), 0, "{absent}");

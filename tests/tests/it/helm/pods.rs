@@ -224,12 +224,18 @@ fn incident(guide: &mut Guide<'_>) -> Result<()> {
 fn move_to_etcd_and_upgrade(guide: &mut Guide<'_>) -> Result<()> {
     let nodes = guide.nodes;
     nodes.cluster(&["load-etcd", "registry.k8s.io/etcd:3.5.21-0"])?;
+    let identities = "for pod in $(kubectl get pods --namespace cairn --output name | grep cairn-agents); do
+        kubectl exec $pod --namespace cairn --container cairn-agent -- cairn status | head -n 1 | cut -d : -f 1
+    done | sort";
+    let before = nodes.run(identities)?;
     guide.run_next("etcd: {endpoints")?;
     let check = "kubectl exec daemonset/cairn-agents --namespace cairn -- cairn status --check";
     nodes.until(&format!("{check} >&2 && echo healthy"), "healthy")?;
     let findings = guide.run_next("cairn doctor")?;
     ensure!(findings.matches("No problems found.").count() == 3, "{findings}");
     guide.run_next("helm show crds")?;
+    let after = nodes.run(identities)?;
+    ensure!(before.contains('(') && after == before, "the agents were {before}, and are {after}");
 
     nodes.run(
         r#"kubectl patch rulesetrelease/rules --namespace cairn --type merge \

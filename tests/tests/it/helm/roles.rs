@@ -68,7 +68,29 @@ fn only_controllers_get_the_controller_key_and_etcd() {
         assert!(uses_etcd(controllers) && !uses_etcd(agents));
         assert!(controllers.contains("replicas: 3") && controllers.contains("args: [bridge]"));
         assert!(!controllers.contains("volumeClaimTemplates"));
-        assert!(agents.contains("one-controllers.games.svc:7601") && !agents.contains("hostPath"));
+        assert!(agents.contains("one-controllers.games.svc:7601"));
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
+fn a_daemonset_keeps_its_state_on_the_node_for_each_fleet() {
+    let fleet = "0123456789ab";
+    let (named, unnamed) = (format!("fleet={fleet}cdef0123456789abcdef"), "fleet=");
+    let default =
+        |name| format!("hostPath: {{path: /var/lib/cairn-agents/{name}, type: DirectoryOr");
+    for (setting, volume, is_prepared) in [
+        (&*named, default(fleet), true),
+        (unnamed, default("games.one"), true),
+        ("agents.hostDirectory=/own", r#"hostPath: {path: "/own", type: Directory}"#.into(), false),
+        ("agents.hostDirectory=none", "emptyDir".into(), false),
+    ] {
+        let all = render(Helm::Four, "cairn", &[REQUIRED, setting]);
+        let agents = object(&all, "DaemonSet");
+        assert!(agents.contains(&format!("name: cairn-state, {volume}")), "{agents}");
+        assert_eq!(agents.contains("--release=/var/lib/cairn-agents/games.one"), is_prepared);
+        assert_eq!(agents.contains("initContainers"), is_prepared, "{agents}");
+        assert_eq!(agents.contains(&format!("--fleet={fleet}")), setting == named);
     }
 }
 
@@ -206,7 +228,8 @@ fn the_common_values_reach_every_pod() {
         "image.pullSecrets={registry}",
         &pinned,
     ];
-    let all = render(Helm::Four, "cairn", &[&[REQUIRED], &values[..]].concat());
+    let no_init = "agents.hostDirectory=none";
+    let all = render(Helm::Four, "cairn", &[&[REQUIRED, no_init], &values[..]].concat());
     let game_values = values.map(|value| format!("cairn.{value}")).join(",");
     let game = render_game_with(Helm::Four, &format!("{SEEDS},{game_values}"));
     for (pod, containers) in

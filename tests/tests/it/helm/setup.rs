@@ -38,5 +38,15 @@ async fn chart_accepts_the_secrets_and_values_of_setup() -> Result<()> {
     let values = path("with-etcd/values.yaml");
     let rendered = cluster.helm_ok(Helm::Three, &["template", &chart, "-f", &values]).await?;
     ensure!(rendered.contains("https://etcd.example:2379"), "{rendered}");
+    ensure!(rendered.contains("volumeClaimTemplates"), "{rendered}");
+
+    // Controllers that were installed without volumes stay upgradable.
+    let upgrade = ["upgrade", "--install", "old", &chart, "-n", "cairn", "-f", &values, "--set"];
+    let upgrade = [&upgrade[..], &["etcd.endpoints={http://etcd:2379},etcd.secret="]].concat();
+    let without = [&upgrade[..], &["--set", "controllers.persistence.enabled=false"]].concat();
+    cluster.helm_ok(Helm::Four, &without).await?;
+    cluster.helm_ok(Helm::Four, &without).await?;
+    let refusal = cluster.helm_ok(Helm::Four, &upgrade).await.unwrap_err().to_string();
+    ensure!(refusal.contains("delete statefulset/old-controllers"), "{refusal}");
     Ok(())
 }
