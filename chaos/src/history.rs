@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::{Dot, DotRange, EventKey, NodeId, Time, VersionVector};
+use cairn_gossip::{ChannelNames, Dot, DotRange, EventKey, NodeId, Time, VersionVector};
 use cairn_merkle::Digest;
 
 /// A node's number in this history.
@@ -56,7 +56,9 @@ pub enum Observation {
         context: VersionVector,
     },
     /// A node began writing an event to its own stream, whether or not it acknowledged the publish.
-    Written { dot: Dot, topic: String, key: Option<EventKey> },
+    Written { dot: Dot, topic: String, key: Option<EventKey>, names: ChannelNames },
+    /// A consumer's channels have these names in all its sessions. Other consumers get all names.
+    NamesSelected { consumer: ConsumerIndex, names: Vec<String> },
     /// The last disks that had these events were lost.
     Destroyed { events: Vec<DotRange> },
     /// A session began with a gap: a notification that events were skipped.

@@ -10,6 +10,7 @@ pub(crate) mod key_download;
 pub(crate) mod keys;
 pub(crate) mod log;
 pub(crate) mod marks;
+pub(crate) mod name_table;
 pub(crate) mod position_index;
 pub(crate) mod publish;
 pub(crate) mod receive;

@@ -76,13 +76,14 @@ pub use events::marks::FirstRequest;
 pub use events::position_index::PositionIndex;
 pub use interface::input::{Input, Level, Publish, Token};
 pub use interface::output::{
-    Alarm, Class, DuplicateIdentity, Output, ProposeError, PublishError, Published, Write,
+    Alarm, Class, DuplicateIdentity, Output, ProposeError, PublishError, Published, Repeat, Write,
 };
 pub use interface::recovered::{Recovered, RecoveredBatch, StoredBundle};
 pub use interface::repair::{Repair, RepairOutcome};
 pub use interface::send_queue::SendQueue;
 pub use interface::stats::Stats;
 pub use interface::{input, output, recovered, stats};
+pub use records::channel_names::{self, ChannelNames, KeyNames};
 pub use records::directive::policy::{self, DelegationProof, Policy, RolloutStrategy};
 pub use records::directive::rollout::{self, Gates, Limits, Rollout, Selector, Step};
 pub use records::directive::{ChannelRecord, Directive, Quarantined, SignedDirective};

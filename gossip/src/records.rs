@@ -1,5 +1,6 @@
 //! The replicated data, as it is signed, sent and stored.
 
+pub mod channel_names;
 pub mod directive;
 pub(crate) mod dropped;
 pub mod earlier_formats;

@@ -79,6 +79,7 @@ fn event() -> PublishEvent {
         key: None,
         idempotency: None,
         has_fleet_key: false,
+        names: None,
         may_repeat: false,
         context: None,
         level: Level::Local,

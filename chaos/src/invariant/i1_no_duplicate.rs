@@ -4,7 +4,8 @@
 //! the cursor together with its effects; a consumer whose cursor the node stores never sees a
 //! duplicate at or below an ack that this node confirmed. Two copies with one idempotency key are one
 //! event, unless the first was lost with its host before it was replicated, which leaves no record of
-//! its delivery. A timer firing has no such exception.
+//! its delivery. A timer firing has no such exception. Events with one key are one event, whatever their
+//! channel names.
 
 use std::collections::{BTreeMap, BTreeSet};
 

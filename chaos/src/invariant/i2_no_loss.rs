@@ -4,6 +4,9 @@
 //! its topics outside the cursor of its first session, and every timer that came due since; a copy with
 //! the same key counts. An unacknowledged event may be lost with its host.
 //!
+//! Only the events that share a channel name with a consumer count for it: no other may reach it, or stand in for one
+//! with the same key.
+//!
 //! Runs with disasters also record gaps. A gap exempts exactly the events that it skipped. It may carry a
 //! count only if its streams have had an event on the consumer's topics since, and that count includes
 //! the skipped events. An event whose copies were all destroyed is exempt, but a destroyed timer firing requires
@@ -11,7 +14,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_gossip::{Dot, EventKey, NodeId, VersionVector, tombstone};
+use cairn_gossip::{ChannelNames, Dot, EventKey, NodeId, VersionVector, tombstone};
 
 use super::Violation;
 use crate::history::{ConsumerIndex, History, Observation};
@@ -35,7 +38,23 @@ impl Subscriber<'_> {
     }
 }
 
-/// Adds a violation for every event that a consumer should have received but did not.
+/// The channel names of events and consumers.
+#[derive(Default)]
+struct Names<'a> {
+    events: BTreeMap<Dot, &'a ChannelNames>,
+    consumers: BTreeMap<ConsumerIndex, &'a [String]>,
+}
+
+impl Names<'_> {
+    fn are_shared(&self, consumer: &ConsumerIndex, dot: &Dot) -> bool {
+        let event = self.events.get(dot).filter(|names| !names.is_all());
+        event.zip(self.consumers.get(consumer)).is_none_or(|(event, consumer)| {
+            event.iter().any(|name| consumer.iter().any(|own| own == name))
+        })
+    }
+}
+
+/// Adds a violation for every event that a consumer should have received but did not, and the reverse.
 pub fn check(history: &History, found: &mut Vec<Violation>) {
     let Some(end) = history.entries().last() else {
         return;
@@ -45,6 +64,7 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut replaced: BTreeSet<NodeId> = BTreeSet::new();
     let mut due: BTreeMap<&EventKey, (usize, &str)> = BTreeMap::new();
     let mut written: BTreeMap<Dot, (&str, Option<&EventKey>)> = BTreeMap::new();
+    let mut names = Names::default();
     let destroyed = history.destroyed();
     for (index, entry) in history.entries().iter().enumerate() {
         match &entry.observation {
@@ -64,18 +84,30 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
                     topics,
                     // The consumer's node may not have known of events written before the subscription.
                     dots: written.keys().copied().collect(),
-                    keys: written.values().filter_map(|(_, key)| *key).collect(),
+                    keys: (written.iter())
+                        .filter_map(|(dot, (_, key))| {
+                            key.filter(|_| names.are_shared(consumer, dot))
+                        })
+                        .collect(),
                     last_gap: 0,
                 });
             }
-            Observation::Written { dot, topic, key } => {
-                _ = written.insert(*dot, (topic, key.as_ref()))
+            Observation::NamesSelected { consumer, names: selected } => {
+                names.consumers.insert(*consumer, selected);
+            }
+            Observation::Written { dot, topic, key, names: addressed } => {
+                written.insert(*dot, (topic, key.as_ref()));
+                names.events.insert(*dot, addressed);
             }
             Observation::Gap { consumer, skipped, count } => {
                 let Some(state) = consumers.get_mut(consumer) else { continue };
                 let mut since = skipped
                     .iter()
-                    .flat_map(|dot| written.range(*dot..Dot { seq: u64::MAX, ..*dot }));
+                    .flat_map(|dot| written.range(*dot..Dot { seq: u64::MAX, ..*dot }))
+                    .filter(|(dot, _)| names.are_shared(consumer, dot));
+                let skipped = Vec::from_iter(
+                    skipped.iter().copied().filter(|dot| names.are_shared(consumer, dot)),
+                );
                 let is_tombstone = |(_, (topic, _)): (_, &(&str, _))| *topic == tombstone::TOPIC;
                 if count.is_none() || since.clone().any(is_tombstone) {
                     state.last_gap = index;
@@ -100,6 +132,12 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             }
             Observation::Delivered { consumer, dot, topic, key, .. } => {
                 events.entry(*dot).or_insert((topic, key.as_ref(), "delivered elsewhere"));
+                if !names.are_shared(consumer, dot) {
+                    let message = format!(
+                        "consumer {consumer} received {dot}, which is for other channel names"
+                    );
+                    found.push(Violation { invariant: "I2", at: entry.at, message });
+                }
                 if let Some(state) = consumers.get_mut(consumer) {
                     state.dots.insert(*dot);
                     state.keys.extend(key);
@@ -138,10 +176,12 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             }
         }
         for (dot, (topic, key, status)) in &events {
-            let is_subscribed = state.subscribes(topic);
+            let is_subscribed = state.subscribes(topic) && names.are_shared(consumer, dot);
             let is_delivered =
                 state.dots.contains(dot) || key.is_some_and(|key| state.keys.contains(key));
-            let before = |dot: &Dot| state.from.is_some_and(|from| from.contains(dot));
+            let before = |dot: &Dot| {
+                state.from.is_some_and(|from| from.contains(dot)) && names.are_shared(consumer, dot)
+            };
             let predates_join = before(dot)
                 || key.and_then(|key| copies.get(key)).is_some_and(|all| all.iter().any(before));
             if is_subscribed && !is_delivered && !predates_join {

@@ -6,6 +6,8 @@ use std::time::Duration;
 use cairn_core::{ConsumerError, Gap, Input, Instance, Privilege, SessionId, Subscription};
 use cairn_gossip::{Cursor, VersionVector};
 
+use super::coordinator::CHANNEL;
+use super::publisher::REGIONS;
 use super::rng::Rng;
 use super::world::{InFlightDelivery, SimEvent, World};
 use crate::history::{CursorMode, Observation, dots};
@@ -21,6 +23,7 @@ pub(crate) struct Consumer {
     /// The node and subscription of a hung instance that this one replaced.
     hung: Option<(usize, Subscription)>,
     topics: Vec<String>,
+    channels: Vec<String>,
     session: Option<SessionId>,
     opened: bool,
     /// The cursor committed with the last effect; `None` before the first session.
@@ -48,6 +51,7 @@ impl Consumer {
             name: self.name.clone(),
             cursor: self.cursor.clone().filter(|_| self.cursor_mode == CursorMode::WithEffect),
             topics: self.topics.clone(),
+            channels: self.channels.clone(),
             instance: Some(self.instance),
             ..Subscription::default()
         }
@@ -91,10 +95,20 @@ impl World {
             };
             let cursor_mode = if roams { CursorMode::WithEffect } else { CursorMode::ByNode };
             self.add_consumer(cursor_mode, index % nodes, topics).polls = index == node_cursors + 2;
+            // One consumer of each kind serves a region, besides the timer's channel.
+            if index == node_cursors + 1 || index == 2 && !roams {
+                self.select_region(index, REGIONS[usize::from(roams)]);
+            }
         }
         if self.config.has_disasters {
             self.add_consumer(CursorMode::WithEffect, 0, vec!["quiet".to_owned()]);
         }
+    }
+
+    fn select_region(&mut self, index: usize, region: &str) {
+        self.consumers[index].channels = vec![CHANNEL.to_owned(), format!("lobby/{region}")];
+        let names = vec![region.to_owned()];
+        self.record(Observation::NamesSelected { consumer: index as u32, names });
     }
 
     fn add_consumer(
@@ -112,6 +126,7 @@ impl World {
             instance: Instance { number: 1, resumes: false },
             hung: None,
             topics,
+            channels: Vec::new(),
             session: None,
             opened: false,
             cursor: None,

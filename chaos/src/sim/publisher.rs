@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::ephemeral::history_key;
 use bytes::Bytes;
 use cairn_gossip::{
-    Cursor, Dot, Event, EventKey, Input, Level, Publish, PublishError, Published, Time,
-    VersionVector, Write,
+    ChannelNames, Cursor, Dot, Event, EventKey, Input, Level, Publish, PublishError, Published,
+    Routing, Time, VersionVector, Write,
 };
 
 use super::bugs::Bug;
@@ -37,8 +37,8 @@ struct Attempt {
 #[derive(Debug, Default)]
 pub(crate) struct Publisher {
     attempt: Option<Attempt>,
-    /// Keys of fired timers that wait for the current attempt to end.
-    timer_keys: Vec<u64>,
+    /// Keys of fired timers that wait for the current attempt to end, each with whether it must reach all names.
+    timer_keys: Vec<(u64, bool)>,
     request: u64,
     /// The last event published at the current ephemeral node.
     last: Option<Dot>,
@@ -73,6 +73,15 @@ const TIMER: &str = "timer";
 /// Number of events in a flood; more than the publish queue holds.
 const FLOOD_EVENTS: usize = 140;
 
+/// The channel names that events are addressed to.
+pub(super) const REGIONS: [&str; 2] = ["eu", "us"];
+
+/// Returns the channel names of an event by its random `id`: one region, both, or all names.
+fn channel_names(id: [u8; 16]) -> ChannelNames {
+    let regions = (0..).zip(REGIONS).filter(|(bit, _)| id[0] >> bit & 1_u8 == 1);
+    ChannelNames::of(&Vec::from_iter(regions.map(|(_, region)| format!("hunt/{region}"))))
+}
+
 /// Returns the cluster-wide key of a timer firing.
 fn timer_key(n: u64) -> EventKey {
     EventKey { scope: "night_hunt".to_owned(), n }
@@ -92,9 +101,9 @@ impl World {
         let (n, topic) = (key.n, TIMER.to_owned());
         self.record(Observation::Due { key, topic });
         let count = self.publishers.len();
-        for _ in 0..rng.between(1, 2) {
+        for copy in 0..rng.between(1, 2) {
             let delay = Duration::from_millis(rng.between(0, 50));
-            self.enqueue_key(rng.below(count), n, delay);
+            self.enqueue_key(rng.below(count), (n, copy == 0), delay);
         }
         true
     }
@@ -102,13 +111,13 @@ impl World {
     /// Publishes the key of the current period, which outlasts the retention of a small log.
     pub(super) fn reuse_key(&mut self, index: usize) -> bool {
         let now_ms = self.now.as_millis();
-        self.enqueue_key(index, now_ms - now_ms % 150_000, Duration::ZERO);
+        self.enqueue_key(index, (now_ms - now_ms % 150_000, false), Duration::ZERO);
         true
     }
 
     /// Queues the key of a fired timer at a publisher.
-    fn enqueue_key(&mut self, index: usize, n: u64, delay: Duration) {
-        self.publishers[index].timer_keys.push(n);
+    fn enqueue_key(&mut self, index: usize, key: (u64, bool), delay: Duration) {
+        self.publishers[index].timer_keys.push(key);
         if self.publishers[index].attempt.is_none() {
             self.wake_publisher_in(index, delay);
         }
@@ -145,7 +154,7 @@ impl World {
         let key = timer_key(self.now.as_millis());
         let (n, topic) = (key.n, TIMER.to_owned());
         self.record(Observation::Due { key, topic });
-        self.enqueue_key(index, n, Duration::ZERO);
+        self.enqueue_key(index, (n, true), Duration::ZERO);
         true
     }
 
@@ -174,7 +183,8 @@ impl World {
         let now = self.now;
         let is_late = |n: u64| now.since(Time::from_millis(n)) > retention;
         let publisher = &mut self.publishers[index];
-        let mut late: Vec<u64> = publisher.timer_keys.extract_if(.., |n| is_late(*n)).collect();
+        let late = publisher.timer_keys.extract_if(.., |(n, _)| is_late(*n));
+        let mut late: Vec<u64> = late.map(|(n, _)| n).collect();
         let key = publisher.attempt.as_ref().and_then(|attempt| attempt.event.key.as_ref());
         if let Some(key) = key.filter(|key| is_late(key.n)) {
             late.push(key.n);
@@ -187,7 +197,8 @@ impl World {
 
     fn new_attempt(&mut self, index: usize) -> Attempt {
         let id = self.rng.bytes16();
-        let key = self.publishers[index].timer_keys.pop();
+        let (key, is_for_all) = self.publishers[index].timer_keys.pop().unzip();
+        let names = if is_for_all == Some(true) { ChannelNames::ALL } else { channel_names(id) };
         let payload = match key {
             // A timer's payload is a pure function of the timer and the instant.
             Some(n) => n.to_le_bytes().to_vec(),
@@ -219,7 +230,7 @@ impl World {
                 key: key.map(timer_key),
                 idempotency: Some(id),
                 time_ms: self.wall_ms(index),
-                routing: Default::default(),
+                routing: Routing { names, ..Routing::default() },
             },
             context,
             level,

@@ -142,6 +142,7 @@ impl World {
                     SimEvent::Deliver { index: consumer, session, delivery: Box::new(message) };
                 self.after(SESSION_LATENCY, scheduled);
             }
+            Output::Withheld { .. } => {}
             Output::Acked { request, result } => self.on_acked(index, request, result.is_ok()),
             Output::Stage { channel, generation, digest } => {
                 self.stage(index, channel, generation, digest);
@@ -262,6 +263,7 @@ impl World {
                     dot: batch.dot(at),
                     topic: event.topic.clone(),
                     key,
+                    names: event.routing.names.clone(),
                 });
             }
         }

@@ -132,7 +132,7 @@ impl Leader {
 
 fn event(topic: &str, channel: String, key: EventKey, may_repeat: bool) -> Event {
     let idempotency = Digest::of(format!("{key:?}").as_bytes()).0.first_chunk().copied();
-    let routing = Routing { channel: Some(channel), is_forwarded: false, may_repeat };
+    let routing = Routing { channel: Some(channel), may_repeat, ..Routing::default() };
     Event {
         topic: topic.to_owned(),
         payload: Bytes::new(),

@@ -2,7 +2,7 @@
 
 use cairn_chaos::history::{CursorMode, History, Observation, Quantity};
 use cairn_chaos::invariant::{self, i17_merkle_diff, i18_same_trace};
-use cairn_gossip::{Dot, EventKey, Incarnation, NodeId, Stream, Time, VersionVector};
+use cairn_gossip::{ChannelNames, Dot, EventKey, Incarnation, NodeId, Stream, Time, VersionVector};
 use cairn_merkle::{Digest, Trie};
 
 fn dot(origin: u8, seq: u64) -> Dot {
@@ -162,6 +162,32 @@ fn i2_detects_undelivered_events() {
     assert_eq!(violations(history.clone()), [""; 0], "the publish was never acknowledged");
     history.push(published(1, a, &[]));
     assert_eq!(violations(history), ["I2"]);
+}
+
+#[test]
+fn i2_detects_events_and_keys_that_cross_channel_names() {
+    let (staging, prod) = (dot(1, 1), dot(2, 1));
+    let accepted = |dot: Dot, channel: &str| {
+        let (key, names) =
+            (Some(EventKey { scope: "s".to_owned(), n: 9 }), ChannelNames::of(&[channel]));
+        let mut published = published(dot.stream.origin.0[0].into(), dot, &[]);
+        if let Observation::Published { key: own, .. } = &mut published {
+            own.clone_from(&key);
+        }
+        vec![Observation::Written { dot, topic: "t".to_owned(), key, names }, published]
+    };
+    let run = |deliveries: &[Dot]| {
+        let selected = Observation::NamesSelected { consumer: 0, names: vec!["prod".to_owned()] };
+        let mut history = vec![selected];
+        history.extend(accepted(staging, "hunt/staging"));
+        history.push(opened(1, ByNode, &[staging]));
+        history.extend(accepted(prod, "lobby/prod"));
+        history.extend(deliveries.iter().map(|dot| keyed(1, *dot, Some(9))));
+        violations(history)
+    };
+    assert_eq!(run(&[prod]), [""; 0]);
+    assert_eq!(run(&[]), ["I2"], "staging's key has suppressed production's event");
+    assert_eq!(run(&[staging]), ["I2"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{Core, EpochAge};
 use crate::events::journal::Ready;
+use crate::events::log::Duplicates;
 use crate::events::receive::{Arrival, ReceiveContext, ReceiveOutcome};
 use crate::interface::effects::{Done, Effects};
 use crate::interface::output::{Class, DuplicateIdentity, Output, Write};
@@ -143,7 +144,7 @@ impl Core {
         let (mut own, mut needs_ack, mut own_trace) = (Vec::new(), false, None);
         for (position, ready) in batches {
             let Ready { signed, batch, header, trace } = ready;
-            let suppressed = self.events.log.append(&header, Some(fx.now));
+            let Duplicates { suppressed, repeats } = self.events.log.append(&header, Some(fx.now));
             if self.events.log.own_ids().any(|node| node == batch.stream.origin) {
                 self.retention.replicated.record_own_batch(position);
             }
@@ -164,6 +165,7 @@ impl Core {
                 batch,
                 header: Box::new(header),
                 suppressed,
+                repeats,
                 trace,
             });
         }

@@ -23,7 +23,7 @@ use crate::events::forward::host::ForwardHost;
 use crate::events::freshness::Freshness;
 use crate::events::journal::Journal;
 use crate::events::key_download::KeyDownload;
-use crate::events::log::Log;
+use crate::events::log::{Duplicates, Log};
 use crate::events::marks::Marks;
 use crate::events::publish::Publisher;
 use crate::events::receive::Receiver;
@@ -178,13 +178,12 @@ impl Core {
         let mut own_contexts: BTreeMap<Stream, VersionVector> = BTreeMap::new();
         for header in headers.into_entries() {
             let position = log.next_position();
-            let suppressed = log.append(&header, None);
-            let first_copy = |key: &_| log.first_copy(key);
+            let Duplicates { suppressed, repeats } = log.append(&header, None);
             on_batch(RecoveredBatch {
                 position,
                 header: &header,
                 suppressed: &suppressed,
-                first_copy: &first_copy,
+                repeats: &repeats,
             });
             log.limit_keys(keys_max);
             if header.stream.origin == node {

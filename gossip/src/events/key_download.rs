@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::causality::vector::VersionVector;
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
+use crate::records::channel_names::KeyNames;
 use crate::records::evicted::{Evicted, EvictedPage, REQUEST_STREAMS_MAX};
 use crate::records::keys::{KeyDigest, KeyKind};
 use crate::timing::KEY_DOWNLOAD_TIMEOUT;
@@ -13,12 +14,15 @@ use crate::types::paged::{Paging, Swapped};
 use crate::types::time::Time;
 use crate::wire::frame::Body;
 
+/// The keys of one [`EvictedPage`], with their channel names.
+pub(crate) type PageKeys = (Vec<(u64, KeyKind, KeyDigest)>, KeyNames);
+
 /// The keys of one stream that have arrived, in order.
 #[derive(Debug, Default)]
 pub(crate) struct Received {
     /// The last event that `pages` cover.
     pub(crate) through: u64,
-    pub(crate) pages: Vec<Swapped<Vec<(u64, KeyKind, KeyDigest)>>>,
+    pub(crate) pages: Vec<Swapped<PageKeys>>,
     pub(crate) summary: Evicted,
     keys_count: usize,
 }
@@ -59,6 +63,7 @@ impl KeyDownload {
         let key_count: usize = self.received.values().map(|one| one.keys_count).sum();
         let requested_count = requested.len();
         for mut page in pages {
+            page.summary.by_name = page.names.summary;
             let is_valid = page.through > page.after.seq && page.summary.is_valid();
             if !is_valid || requested.extract_if(.., |after| *after == page.after).count() == 0 {
                 continue;
@@ -74,7 +79,9 @@ impl KeyDownload {
             page.summary.keys_missing |= received.summary.keys_missing;
             (received.through, received.summary) = (page.through, page.summary);
             received.keys_count += page.keys.len();
-            received.pages.extend((!page.keys.is_empty()).then(|| paging.store(&page.keys)));
+            if !page.keys.is_empty() {
+                received.pages.push(paging.store(&(page.keys, page.names.keys)));
+            }
         }
         self.outstanding.take_if(|(.., requested)| requested.len() < requested_count).is_some()
     }

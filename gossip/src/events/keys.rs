@@ -18,11 +18,13 @@ use serde::{Deserialize, Serialize};
 
 use self::pool::Pool;
 use self::runs::{Aged, Runs};
+use crate::events::name_table::{NameTable, NamesId};
+use crate::records::channel_names::ChannelNames;
 use crate::records::keys::{Displaced, KeyDigest, KeyKind};
 use crate::types::id::{Dot, Stream};
 use crate::types::paged::Paging;
 
-/// The first event with a given key. Every forwarded event has a key on every node, so this is kept small.
+/// The first event with a given key for some channel names. Every forwarded event has a key on every node, so this is kept small.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FirstCopy {
     pub(crate) position: u64,
@@ -30,6 +32,7 @@ pub(crate) struct FirstCopy {
     pub(crate) index: u32,
     /// The newest epoch with a copy: the key expires with it.
     epoch: u32,
+    pub(crate) names: NamesId,
 }
 
 /// The index of an event whose key was fetched from a peer.
@@ -81,6 +84,7 @@ impl Oldest {
 pub(crate) struct Keys {
     /// For [`KeyKind::Event`] and [`KeyKind::Forwarded`].
     pools: [Pool; 2],
+    pub(crate) names: NameTable,
     /// The dot and the batch's log position for each idempotency key.
     idempotency: Runs<(Dot, u64)>,
     idempotency_count: usize,
@@ -97,6 +101,7 @@ impl Keys {
             Paging { page_entries: entries.unwrap_or(paging.page_entries), ..paging.clone() };
         Keys {
             pools: [Pool::new(&paging), Pool::new(&paging)],
+            names: NameTable::new(),
             idempotency: Runs::new(paging),
             idempotency_count: 0,
             displaced: Displaced::default(),
@@ -104,15 +109,20 @@ impl Keys {
         }
     }
 
-    /// Records an event's key. Returns the first copy if the key was already used.
+    /// Records an event's key. Returns the earlier events with that key that were the first for some consumer.
     pub(crate) fn insert(
         &mut self,
         (kind, key): (KeyKind, KeyDigest),
+        names: &ChannelNames,
         dot: Dot,
         (position, index): (u64, u32),
-    ) -> Option<FirstCopy> {
-        let copy = FirstCopy { position, index, epoch: dot.stream.incarnation.epoch };
-        self.pools.get_mut(kind as usize)?.insert(key, dot, copy)
+    ) -> Vec<FirstCopy> {
+        let Some(pool) = self.pools.get_mut(kind as usize) else { return Vec::new() };
+        // The copies of a forwarded event are one event, even if a host has dropped its names.
+        let names = if kind == KeyKind::Event { self.names.intern(names) } else { 0 };
+        let copy = FirstCopy { position, index, epoch: dot.stream.incarnation.epoch, names };
+        let covers = |first: &FirstCopy| self.names.get(first.names).covers(self.names.get(names));
+        pool.insert(key, dot, copy, covers)
     }
 
     pub(crate) fn first(&self, (kind, key): (KeyKind, KeyDigest)) -> Option<FirstCopy> {
@@ -135,11 +145,11 @@ impl Keys {
         &mut self,
         after: Dot,
         count_max: usize,
-    ) -> Vec<(u64, KeyKind, KeyDigest)> {
+    ) -> Vec<(u64, KeyKind, KeyDigest, NamesId)> {
         let mut found = Vec::new();
         for (pool, kind) in self.pools.iter_mut().zip(KeyKind::ALL) {
             let later = pool.list_after(after, count_max).into_iter();
-            found.extend(later.map(|one| (one.seq, kind, one.key)));
+            found.extend(later.map(|one| (one.seq, kind, one.key, one.names)));
         }
         found.sort_by_key(|(seq, ..)| *seq);
         found.truncate(count_max);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::deduplication::Duplicates;
 use self::deduplication::LabelRun;
 use crate::causality::incarnations::Incarnations;
 use crate::causality::vector::VersionVector;
@@ -116,9 +117,9 @@ impl Log {
         self.first + self.entries.len() as u64
     }
 
-    /// Indexes a durable batch. Returns for each event whether it is suppressed, because its key is a
-    /// duplicate or its epoch expired during the write. O(log n) per event.
-    pub(crate) fn append(&mut self, header: &BatchHeader, at: Option<Time>) -> Vec<bool> {
+    /// Indexes a durable batch. An event is suppressed if its key is a duplicate for every
+    /// consumer, or if its epoch expired during the write. O(log n) per event.
+    pub(crate) fn append(&mut self, header: &BatchHeader, at: Option<Time>) -> Duplicates {
         let BatchHeader { stream, first_seq, count, bytes, digest, .. } = *header;
         let preceding = self.appended;
         self.appended = (preceding.0 + u64::from(count), preceding.1 + u64::from(bytes));
@@ -131,7 +132,7 @@ impl Log {
         self.bytes += u64::from(bytes);
         let events = usize::try_from(count).unwrap_or(0);
         if stream.incarnation.epoch < self.vector.horizon() {
-            return vec![true; events];
+            return Duplicates { suppressed: vec![true; events], repeats: Vec::new() };
         }
         if first_seq == 1 {
             self.incarnations.insert(stream, header.parent);
@@ -140,9 +141,7 @@ impl Log {
         self.frontier.append(header);
 
         self.index_labels(position, header);
-        let first = (position, Dot { stream, seq: first_seq });
-        let copies = self.index_keys(first, &header.keys, &header.idempotency);
-        (0..count).map(|index| copies.binary_search(&index).is_ok()).collect()
+        self.deduplicate(position, header)
     }
 
     /// Marks events as seen without storing them, because they were evicted locally or no peer has them.
@@ -177,7 +176,8 @@ impl Log {
         let mut first = old.first_seq;
         while let Some(run) = self.labels.pop_front_if(|run| run.position == self.first) {
             let next = first + u64::from(run.count);
-            self.evicted.entry(old.stream).or_default().record(run.label, first, next - 1);
+            let names = self.keys.names.get(run.names);
+            self.evicted.entry(old.stream).or_default().record(run.label, names, first, next - 1);
             first = next;
         }
         self.first += 1;
@@ -372,9 +372,12 @@ impl Log {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::records::channel_names::ChannelNames;
     use crate::records::dropped::DroppedKeys;
     use crate::records::event::EventKey;
+    use crate::records::header::EventHeader;
     use crate::types::id::Incarnation;
+    use crate::wire::frame::{Body, FRAME_BYTES_MAX, Frame};
 
     fn stream(n: u8) -> Stream {
         Stream {
@@ -442,9 +445,59 @@ mod tests {
         let mut log = Log::new(BTreeSet::from([NodeId([1; 16])]), 0, &Default::default());
         let key = EventKey { scope: "timer".into(), n: 7 };
         let keyed = |n| BatchHeader { keys: vec![(0, key.clone())], ..header(n, 1, 2) };
-        assert_eq!(log.append(&keyed(1), None), vec![false, false]);
-        assert_eq!(log.append(&keyed(2), None), vec![true, false]);
+        assert_eq!(log.append(&keyed(1), None).suppressed, vec![false, false]);
+        assert_eq!(log.append(&keyed(2), None).suppressed, vec![true, false]);
         assert_eq!(log.first_copy(&key), Some(Dot { stream: stream(1), seq: 1 }));
+    }
+
+    fn named(n: u8, first_seq: u64, key: u64, names: ChannelNames) -> BatchHeader {
+        let event =
+            EventHeader { topic: "t".into(), channel: None, names, time_ms: 0, may_repeat: false };
+        let keys = vec![(0, EventKey { scope: "grant".into(), n: key })];
+        BatchHeader { events: vec![event], keys, ..header(n, first_seq, 1) }
+    }
+
+    #[test]
+    fn a_key_suppresses_only_the_names_that_it_has_reached_also_after_eviction() {
+        let keyed = |n, channels: &[&str]| named(n, 1, 7, ChannelNames::of(channels));
+        let staging = keyed(1, &["hunt/staging"]);
+        let (mut retained, mut restarted) = (log(&[]), log(&[]));
+        retained.append(&staging, None);
+        restarted.restore_keys(0, &DroppedKeys::of(&staging, &[]).unwrap());
+        for mut log in [retained, restarted] {
+            let mut is_suppressed =
+                |n, channels: &[&str]| log.append(&keyed(n, channels), None).suppressed[0];
+            assert!(is_suppressed(2, &["lobby/staging"]));
+            assert!(!is_suppressed(3, &["hunt/prod"]));
+            assert!(is_suppressed(4, &["hunt/prod"]));
+            assert!(!is_suppressed(5, &[]), "other names have not had it");
+            assert!(is_suppressed(6, &["hunt/eu"]), "the copy without names has reached all");
+        }
+    }
+
+    #[test]
+    fn pages_of_evicted_keys_fit_a_frame_with_their_names() {
+        let names = |seq: u64| match seq {
+            ..1_900 => ChannelNames::of(&["hunt/prod"]),
+            _ => {
+                ChannelNames::of(&Vec::from_iter((0..64).map(|n| format!("{:0128}", n + seq % 2))))
+            }
+        };
+        let mut log = log(&[]);
+        for seq in 1..=2_000 {
+            let header = BatchHeader { first_seq: seq, ..named(1, 1, seq, names(seq)) };
+            log.append(&header, None);
+        }
+        log.drop_events(2_000);
+        let mut after = Dot { stream: stream(1), seq: 0 };
+        while after.seq < 2_000 {
+            let pages = log.evicted_pages(&[after], false);
+            let page = &pages[0];
+            assert!(page.keys.iter().map(|(seq, ..)| *seq).eq(after.seq + 1..=page.through));
+            assert!(page.keys.iter().all(|(seq, ..)| *page.names.keys.get(*seq) == names(*seq)));
+            after.seq = page.through;
+            assert!(Frame::new(Body::Evicted(pages)).encode().unwrap().len() < FRAME_BYTES_MAX);
+        }
     }
 
     #[test]
@@ -461,7 +514,7 @@ mod tests {
         assert_eq!((log.events, log.bytes), (0, 0));
         assert_eq!(log.positions.seek(&Dot { stream: stream(12), seq: 1 }), None);
         // This batch's epoch expired during its write.
-        assert_eq!(log.append(&header(3, 1, 2), None), vec![true, true]);
+        assert_eq!(log.append(&header(3, 1, 2), None).suppressed, vec![true, true]);
         assert!(log.vector.is_empty() && !log.incarnations.contains(&stream(3)));
         assert_eq!(log.expire(3), Some(5));
     }
@@ -502,7 +555,7 @@ mod tests {
         next.append(&header(1, 3, 1), None);
         assert_eq!(next.vector, log.vector);
         assert_eq!(next.keys.published(&[1; 16]), Some(Dot { stream: stream(1), seq: 1 }));
-        assert_eq!(next.append(&keyed(3, 1), None), vec![true, false]);
+        assert_eq!(next.append(&keyed(3, 1), None).suppressed, vec![true, false]);
         assert_eq!(next.expire(1), Some(4), "the stored gap expires too");
         assert!(!next.contains_key(&key));
     }

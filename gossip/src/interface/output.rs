@@ -8,6 +8,7 @@ use cairn_merkle::Digest;
 
 use crate::causality::vector::VersionVector;
 use crate::interface::input::{Level, Token};
+use crate::records::channel_names::ChannelNames;
 use crate::records::directive::{ChannelRecord, Directive};
 use crate::records::dropped::Dropped;
 use crate::records::event::{Batch, SignedBatch};
@@ -22,6 +23,17 @@ use crate::types::id::{Dot, NodeId, Peer, Stream};
 use crate::types::paged::Swapped;
 use crate::types::time::Time;
 use crate::wire::frame::Frame;
+
+/// An event of a batch, and an earlier one with its key that was the first for some consumers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Repeat {
+    /// The later event's index in its batch.
+    pub index: u32,
+    /// The earlier event, if it is still in the log.
+    pub first: Option<Dot>,
+    /// The earlier event's channel names.
+    pub names: ChannelNames,
+}
 
 /// A frame's priority class, which selects the peer's send queue. Lower classes are sent first. A full queue
 /// drops the frame, and anti-entropy repairs the loss.
@@ -382,9 +394,11 @@ pub enum Output {
         batch: Arc<Batch>,
         /// The batch's metadata, without payloads.
         header: Box<BatchHeader>,
-        /// For each event, whether its key was already delivered. Duplicates count as delivered, but are
-        /// hidden from consumers.
+        /// For each event, whether its key was already delivered to all its recipients. Such duplicates count as
+        /// delivered, but are hidden from consumers.
         suppressed: Vec<bool>,
+        /// The events whose keys were in use, in order, whether or not they are suppressed.
+        repeats: Vec<Repeat>,
         /// The propagated W3C `traceparent`.
         trace: Option<String>,
     },
@@ -397,8 +411,8 @@ pub enum Output {
     Gap {
         /// The end of the gap in each stream.
         streams: Vec<Dropped>,
-        /// Retained events that share a key with a skipped event, each paired with that event.
-        copies: Vec<(Dot, Dot)>,
+        /// Retained events that share a key with a skipped event, each with that event and its channel names.
+        copies: Vec<(Dot, Dot, ChannelNames)>,
     },
     /// This node was isolated beyond the GC horizon, so its unreplicated events were dead-lettered. See
     /// [`Write::DeadLetter`].

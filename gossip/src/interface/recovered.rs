@@ -6,14 +6,14 @@ use std::time::Duration;
 use cairn_merkle::Digest;
 
 use crate::causality::vector::VersionVector;
+use crate::interface::output::Repeat;
 use crate::records::directive::ChannelRecord;
 use crate::records::dropped::{Dropped, DroppedKeys};
-use crate::records::event::EventKey;
 use crate::records::evicted::{Evicted, FetchedKeys};
 use crate::records::head::{BlobRef, BundleHead};
 use crate::records::header::BatchHeader;
 use crate::records::notice::Notice;
-use crate::types::id::{Dot, NodeId, Stream};
+use crate::types::id::{NodeId, Stream};
 use crate::types::paged::{Paged, Paging, Swapped};
 
 /// A bundle whose envelope is stored and was verified.
@@ -74,8 +74,8 @@ pub struct RecoveredBatch<'a> {
     pub header: &'a BatchHeader,
     /// As in [`Output::Delivered`](crate::Output::Delivered).
     pub suppressed: &'a [bool],
-    /// [`Replica::first_copy`](crate::Replica::first_copy), as of this batch.
-    pub first_copy: &'a dyn Fn(&EventKey) -> Option<Dot>,
+    /// As in [`Output::Delivered`](crate::Output::Delivered).
+    pub repeats: &'a [Repeat],
 }
 
 impl Recovered {

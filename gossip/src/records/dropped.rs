@@ -6,10 +6,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::records::channel_names::KeyNames;
 use crate::records::event::EventKey;
 use crate::records::header::BatchHeader;
 use crate::records::keys::{Displaced, KeyKind};
-use crate::types::element::Element;
+use crate::types::element::{Element, appended};
 use crate::types::id::{Dot, NodeId, Stream};
 
 /// A prefix of a stream incarnation whose payloads were dropped.
@@ -47,6 +48,9 @@ pub struct DroppedKeys {
     pub keys: Vec<(u32, EventKey)>,
     /// Idempotency keys, by index in the batch.
     pub idempotency: Vec<(u32, [u8; 16])>,
+    /// Not part of the stored row, because release 0.11 takes a longer row for a corrupt one.
+    #[serde(deserialize_with = "appended")]
+    pub names: KeyNames,
 }
 
 impl DroppedKeys {
@@ -70,6 +74,7 @@ impl DroppedKeys {
             first_seq: header.first_seq,
             keys: header.keys.clone(),
             idempotency,
+            names: header.key_names(),
         })
     }
 }

@@ -4,11 +4,12 @@
 //! hashed as received, never re-encoded.
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use cairn_merkle::{Digest, decode};
 
 use crate::causality::vector::VersionVector;
+use crate::records::channel_names::{ChannelNames, NAMES_BYTES_MAX};
 use crate::records::earlier_formats;
 use crate::records::keys::{KeyDigest, KeyKind};
 use crate::types::element::{Element, appended, is_default};
@@ -48,7 +49,7 @@ pub struct Event {
     pub topic: String,
     /// Opaque to Cairn; at most [`PAYLOAD_BYTES_MAX`] bytes.
     pub payload: Bytes,
-    /// Each node delivers the first event with this key and suppresses later ones.
+    /// A consumer receives the first event with this key that is addressed to it, and no later one.
     pub key: Option<EventKey>,
     /// A retry with the same value at the same agent gets the first event's dot.
     pub idempotency: Option<[u8; 16]>,
@@ -59,16 +60,31 @@ pub struct Event {
 }
 
 /// An event's destination, and how it entered the log.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Routing {
-    /// Restricts delivery to the consumers of this channel. `None` delivers to all.
+    /// Restricts delivery to the consumers of this channel. Without one, `names` decides.
     pub channel: Option<String>,
     /// An ephemeral agent published the event. After a failover it can have copies in several streams.
     pub is_forwarded: bool,
     /// An earlier leader may have fired this timer instant, in an event that was lost. Releases before
     /// 0.6 ignore this.
-    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "appended")]
     pub may_repeat: bool,
+    /// Releases before 0.12 ignore this, and deliver to all.
+    #[serde(deserialize_with = "appended")]
+    pub names: ChannelNames,
+}
+
+/// Omits the trailing fields that have their defaults, so that the encoding matches that of earlier releases.
+impl Serialize for Routing {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Routing { channel, is_forwarded, may_repeat, names } = self;
+        match (names.is_all(), may_repeat) {
+            (true, false) => (channel, is_forwarded).serialize(serializer),
+            (true, true) => (channel, is_forwarded, may_repeat).serialize(serializer),
+            (false, _) => (channel, is_forwarded, may_repeat, names).serialize(serializer),
+        }
+    }
 }
 
 impl EventKey {
@@ -238,6 +254,7 @@ impl Event {
             ("topic", self.topic.len(), TOPIC_BYTES_MAX),
             ("key scope", scope, SCOPE_BYTES_MAX),
             ("channel", self.channel_bytes(), CHANNEL_BYTES_MAX),
+            ("channel names", self.routing.names.as_str().len(), NAMES_BYTES_MAX),
         ]
         .into_iter()
         .find(|(_, actual, max)| actual > max)
@@ -246,7 +263,8 @@ impl Event {
     /// Returns an upper bound on the event's size in an encoded batch.
     pub(crate) fn encoded_bytes_max(&self) -> usize {
         let scope = self.key.as_ref().map_or(0, |key| key.scope.len());
-        self.payload.len() + self.topic.len() + scope + self.channel_bytes() + 64
+        let routing = self.channel_bytes() + self.routing.names.as_str().len();
+        self.payload.len() + self.topic.len() + scope + routing + 64
     }
 }
 
@@ -358,6 +376,18 @@ mod tests {
         let encoded = format!("{:x}\n{id}\n{:?} {}\n", batch.encode().unwrap(), key.scope, key.n);
         assert_eq!(encoded, include_str!("../../tests/it/golden/forwarded-event.txt"));
         assert_eq!(round_trip(&batch), Ok(batch));
+    }
+
+    #[test]
+    fn the_size_bound_holds_for_the_largest_event() {
+        let channels = Vec::from_iter((0..64).map(|n| format!("hunt/{n:0128}")));
+        let mut event = batch(1, PAYLOAD_BYTES_MAX).events.remove(0);
+        event.key = Some(EventKey { scope: "s".repeat(SCOPE_BYTES_MAX), n: u64::MAX });
+        (event.topic, event.time_ms) = ("t".repeat(TOPIC_BYTES_MAX), u64::MAX);
+        event.routing.names = ChannelNames::of(&channels);
+        assert_eq!(event.oversized_field(), None);
+        // Its length and its format precede an element.
+        assert!(postcard::to_vec(&event).unwrap().len() + 4 <= event.encoded_bytes_max());
     }
 
     #[test]

@@ -7,18 +7,21 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::records::channel_names::{ChannelNames, KeyNames, name_of};
 use crate::records::keys::{KeyDigest, KeyKind};
-use crate::types::element::Element;
+use crate::types::element::{Element, appended, is_default};
 use crate::types::id::{Dot, Stream};
 
 /// Maximum number of labels per stream. Beyond it, the oldest events are assumed to match any topic.
 const LABELS_MAX: usize = 128;
 /// Maximum number of keys in one frame or one row on disk. Labels and streams also count toward it.
 pub(crate) const PAGE_KEYS_MAX: usize = 2_000;
+/// The size of a key in a frame, at least.
+pub(crate) const KEY_BYTES: usize = 18;
 /// Maximum number of streams in one request.
 pub(crate) const REQUEST_STREAMS_MAX: usize = 256;
 
-/// The hashes of an event's topic and channel. A collision can only cause a needless gap report.
+/// The hashes of an event's topic, and of its channel or a channel name. A collision can only cause a needless gap report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Label {
     topic: u32,
@@ -33,8 +36,10 @@ impl Label {
     /// Returns whether the label may match a subscription. An empty list matches everything.
     pub fn matches(&self, topics: &[String], channels: &[String]) -> bool {
         let has = |names: &[String], id| names.is_empty() || names.iter().any(|n| hash(n) == id);
+        let has_name = |id| channels.iter().any(|channel| hash(name_of(channel)) == id);
         self.topic == hash(crate::records::tombstone::TOPIC)
-            || has(topics, self.topic) && self.channel.is_none_or(|channel| has(channels, channel))
+            || has(topics, self.topic)
+                && self.channel.is_none_or(|id| has(channels, id) || has_name(id))
     }
 }
 
@@ -54,10 +59,29 @@ pub struct Evicted {
     labels: BTreeMap<Label, u64>,
     /// Some event keys are unknown: they were displaced, or no peer could supply them.
     pub(crate) keys_missing: bool,
+    /// The same summary with a label for each of an event's channel names, once an event has had any. It is sent and
+    /// stored separately, because release 0.11 delivers such events to all, and must report their gaps to all.
+    #[serde(skip)]
+    pub by_name: Option<Box<Evicted>>,
 }
 
 impl Evicted {
-    pub fn record(&mut self, label: Label, first: u64, last: u64) {
+    /// Records consecutive events with the same label and channel names.
+    pub fn record(&mut self, label: Label, names: &ChannelNames, first: u64, last: u64) {
+        if self.by_name.is_none() && !names.is_all() {
+            self.by_name = Some(Box::new(self.clone()));
+        }
+        match &mut self.by_name {
+            Some(by_name) if names.is_all() => by_name.insert(label, first, last),
+            Some(by_name) => names.iter().for_each(|name| {
+                by_name.insert(Label { channel: Some(hash(name)), ..label }, first, last)
+            }),
+            None => {}
+        }
+        self.insert(label, first, last);
+    }
+
+    fn insert(&mut self, label: Label, first: u64, last: u64) {
         if first > self.through.saturating_add(1) {
             self.unlabelled = first - 1;
         }
@@ -72,18 +96,24 @@ impl Evicted {
 
     /// Returns whether an event from `first` to `last` may have a matching label.
     pub fn may_have(&self, first: u64, last: u64, is_match: impl Fn(&Label) -> bool) -> bool {
-        last > self.through
-            || first <= self.unlabelled
-            || self.labels.iter().any(|(label, last)| *last >= first && is_match(label))
+        self.parts().all(|part| {
+            last > part.through
+                || first <= part.unlabelled
+                || part.labels.iter().any(|(label, last)| *last >= first && is_match(label))
+        })
+    }
+
+    fn parts(&self) -> impl Iterator<Item = &Evicted> {
+        std::iter::once(self).chain(self.by_name.as_deref())
     }
 
     pub(crate) fn is_valid(&self) -> bool {
-        self.labels.len() <= LABELS_MAX
+        self.parts().all(|part| part.labels.len() <= LABELS_MAX)
     }
 
     /// Returns the summary's size in a frame, measured in keys.
     pub(crate) fn weight(&self) -> usize {
-        self.labels.len() + 4
+        self.parts().map(|part| part.labels.len() + 4).sum()
     }
 }
 
@@ -98,6 +128,16 @@ pub struct EvictedPage {
     pub keys: Vec<(u64, KeyKind, KeyDigest)>,
     /// The summary of the whole stream.
     pub summary: Evicted,
+    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    pub names: PageNames,
+}
+
+/// The channel names of a page's events. Releases before 0.12 neither send nor read them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageNames {
+    pub keys: KeyNames,
+    /// [`Evicted::by_name`].
+    pub summary: Option<Box<Evicted>>,
 }
 
 impl Element for EvictedPage {
@@ -114,6 +154,9 @@ pub struct FetchedKeys {
     pub stream: Stream,
     /// The keys with their sequence numbers, in ascending order.
     pub keys: Vec<(u64, KeyDigest)>,
+    /// Not part of the stored row: see [`DroppedKeys::names`](crate::DroppedKeys::names).
+    #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
+    pub names: KeyNames,
 }
 
 #[cfg(test)]
@@ -126,15 +169,30 @@ mod tests {
 
     #[test]
     fn only_recorded_events_are_ruled_out() {
-        let mut evicted = Evicted::default();
-        evicted.record(Label::new("boss", None), 3, 4);
-        evicted.record(Label::new("boss", Some("a/test")), 5, 5);
-        evicted.record(Label::new("chat", None), 6, 9);
+        let (mut evicted, all) = (Evicted::default(), &ChannelNames::ALL);
+        evicted.record(Label::new("boss", None), all, 3, 4);
+        evicted.record(Label::new("boss", Some("a/test")), all, 5, 5);
+        evicted.record(Label::new("chat", None), all, 6, 9);
         assert_eq!([4, 5].map(|first| has(&evicted, "boss", first, 9)), [true, false]);
         assert_eq!([2, 3].map(|first| has(&evicted, "quiet", first, 9)), [true, false]);
         assert!(has(&evicted, "quiet", 3, 10));
-        (10..200).for_each(|seq| evicted.record(Label::new(&seq.to_string(), None), seq, seq));
+        (10..200).for_each(|seq| evicted.record(Label::new(&seq.to_string(), None), all, seq, seq));
         assert_eq!(evicted.labels.len(), LABELS_MAX);
         assert!(has(&evicted, "chat", 9, 199) && !has(&evicted, "chat", 100, 199));
+    }
+
+    #[test]
+    fn events_for_other_channel_names_are_ruled_out() {
+        let (mut evicted, boss) = (Evicted::default(), Label::new("boss", None));
+        evicted.record(boss, &ChannelNames::ALL, 1, 1);
+        evicted.record(boss, &ChannelNames::of(&["b/test"]), 2, 2);
+        assert_eq!([1, 2].map(|first| has(&evicted, "boss", first, 2)), [true, false]);
+        evicted.record(boss, &ChannelNames::of(&["b/prod", "b/test"]), 3, 3);
+        evicted.record(boss, &ChannelNames::of(&["b/test"]), 4, 4);
+        assert_eq!([3, 4].map(|first| has(&evicted, "boss", first, 4)), [true, false]);
+        // Release 0.11 gets only this part.
+        assert!(has(&Evicted { by_name: None, ..evicted.clone() }, "boss", 4, 4));
+        evicted.record(boss, &ChannelNames::ALL, 5, 5);
+        assert!(has(&evicted, "boss", 5, 5));
     }
 }

@@ -4,7 +4,9 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::causality::vector::VersionVector;
+use crate::records::channel_names::{ChannelNames, KeyNames};
 use crate::records::event::{Batch, Event, EventKey, SignedBatch};
+use crate::records::keys::KeyKind;
 use crate::types::fault::Fault;
 use crate::types::id::{Dot, Stream};
 
@@ -36,6 +38,8 @@ pub struct EventHeader {
     pub topic: String,
     /// See [`Routing::channel`](crate::Routing::channel).
     pub channel: Option<String>,
+    /// See [`Routing::names`](crate::Routing::names).
+    pub names: ChannelNames,
     pub time_ms: u64,
     /// See [`Routing::may_repeat`](crate::Routing::may_repeat).
     pub may_repeat: bool,
@@ -44,7 +48,8 @@ pub struct EventHeader {
 impl EventHeader {
     fn of(Event { topic, time_ms, routing, .. }: &Event) -> EventHeader {
         let (topic, channel) = (topic.clone(), routing.channel.clone());
-        EventHeader { topic, channel, time_ms: *time_ms, may_repeat: routing.may_repeat }
+        let (names, may_repeat) = (routing.names.clone(), routing.may_repeat);
+        EventHeader { topic, channel, names, time_ms: *time_ms, may_repeat }
     }
 }
 
@@ -55,6 +60,17 @@ impl BatchHeader {
     /// The batch cannot be decoded, which means that the log is corrupt.
     pub fn read(signed: &SignedBatch) -> Result<BatchHeader, Fault> {
         Ok(BatchHeader::of(signed, &signed.batch()?))
+    }
+
+    /// Returns the channel names of the events whose keys their publishers set.
+    pub(crate) fn key_names(&self) -> KeyNames {
+        let mut names = KeyNames::default();
+        for (index, _) in self.keys.iter().filter(|(_, key)| key.kind() == KeyKind::Event) {
+            if let Some(event) = self.events.get(*index as usize) {
+                names.push(self.first_seq + u64::from(*index), &event.names);
+            }
+        }
+        names
     }
 
     pub(crate) fn of(signed: &SignedBatch, batch: &Batch) -> BatchHeader {

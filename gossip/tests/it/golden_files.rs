@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cairn_gossip::changes::{Change, Details, StatusUpdates};
 use cairn_gossip::directive::Quarantined;
 use cairn_gossip::earlier_formats::SignedBatchV1;
-use cairn_gossip::evicted::{EvictedPage, Label};
+use cairn_gossip::evicted::{Evicted, EvictedPage, Label, PageNames};
 use cairn_gossip::frame::{Attachment, Forward, KINDS, Outcome, Record, VectorPage};
 use cairn_gossip::notice::Signed;
 use cairn_gossip::part::Part;
@@ -20,7 +20,7 @@ use cairn_gossip::{
     NodeStatus, Notice, Peer, Policy, Rollout, RolloutStrategy, Signature, SignedBatch,
     SignedDirective, Stream, VersionVector, id,
 };
-use cairn_gossip::{JoinState, KeyKind, Routing};
+use cairn_gossip::{ChannelNames, JoinState, KeyKind, KeyNames, Routing};
 use cairn_merkle::{Digest, Prefix};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -89,9 +89,34 @@ fn dropped_events() {
     let dropped = Dropped { stream: current, seq: 900, parent };
     assert_golden(include_str!("golden/dropped.hex"), &dropped);
     let key = EventKey { scope: "night_hunt".into(), n: 1_790_000_060_000 };
-    let (keys, idempotency) = (vec![(1, key)], vec![(0, [7; 16])]);
-    let dropped = DroppedKeys { stream: current, first_seq: 21, keys, idempotency };
-    assert_golden(include_str!("golden/dropped-keys.hex"), &dropped);
+    let (keys, idempotency) = (vec![(1_u32, key)], vec![(0_u32, [7_u8; 16])]);
+    let sample = include_str!("golden/dropped-keys.hex");
+    assert_golden(sample, &(current, 21_u64, keys.clone(), idempotency.clone()));
+    let names = KeyNames::default();
+    let dropped = DroppedKeys { stream: current, first_seq: 21, keys, idempotency, names };
+    assert_eq!(postcard::from_bytes::<DroppedKeys>(&from_hex(sample)).unwrap(), dropped);
+}
+
+#[test]
+fn signed_batch_with_channel_names() {
+    let mut batch = batch();
+    batch.events[0].routing.names = ChannelNames::of(&["hunt/prod", "lobby/eu"]);
+    let body = batch.encode().unwrap();
+    let signed = SignedBatch { format: 2, body, key: [0x11; 32], signature: Signature([0x22; 64]) };
+    assert_golden(include_str!("golden/signed-batch-2-channel-names.hex"), &signed);
+    assert_eq!(signed.batch(), Ok(batch));
+}
+
+#[test]
+fn evicted_page_with_channel_names() {
+    let (staging, mut summary) = (ChannelNames::of(&["hunt/staging"]), Evicted::default());
+    summary.record(Label::new("boss", None), &staging, 1, 900);
+    let mut names = PageNames { keys: KeyNames::default(), summary: summary.by_name.take() };
+    names.keys.push(18, &staging);
+    let after = Dot { stream: stream(0xaa, 5, 3), seq: 17 };
+    let keys = vec![(18, KeyKind::Event, [1; 16])];
+    let page = EvictedPage { after, through: 900, keys, summary, names };
+    assert_golden(include_str!("golden/evicted-page-channel-names.hex"), &page);
 }
 
 #[test]
@@ -368,7 +393,7 @@ fn frames_of_protocols_2_to_5() {
         cairn_merkle::Summary::Leaves { prefix: Prefix::ROOT, entries: vec![(root, digest)] };
     let dropped = Dropped { stream: stream(0xaa, 5, peer.boot), seq: 900, parent: None };
     let routing =
-        Routing { channel: Some("hunt/prod".into()), is_forwarded: true, may_repeat: false };
+        Routing { channel: Some("hunt/prod".into()), is_forwarded: true, ..Routing::default() };
     let forward = Forward {
         requests: vec![300],
         events: vec![Event { routing, ..events().remove(0) }],
@@ -381,8 +406,9 @@ fn frames_of_protocols_2_to_5() {
     first.events[0].routing.may_repeat = true;
     let after = Dot { stream: dropped.stream, seq: 17 };
     let keys = vec![(18, KeyKind::Event, [1; 16]), (19, KeyKind::Forwarded, [2; 16])];
-    let mut evicted = EvictedPage { after, through: 900, keys, summary: Default::default() };
-    evicted.summary.record(Label::new("boss", Some("hunt/prod")), 2, 900);
+    let (summary_of_stream, names) = Default::default();
+    let mut evicted = EvictedPage { after, through: 900, keys, summary: summary_of_stream, names };
+    evicted.summary.record(Label::new("boss", Some("hunt/prod")), &ChannelNames::ALL, 2, 900);
     let stored = Outcome::Stored { dot: Dot { stream: dropped.stream, seq: 17 }, retry: true };
     let prober = |boot| cairn_gossip::Peer { node: origin, boot };
     let unchanged = cairn_gossip::LogState { join: JoinState::Current, unchanged_ms: Some(70_000) };

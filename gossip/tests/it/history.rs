@@ -184,18 +184,17 @@ fn a_departed_pod_is_forgotten_long_before_a_host() {
 #[test]
 fn a_restart_limits_the_keys_while_it_reads_and_suppresses_only_duplicates() {
     let mut net = fleet_with_a_past(1);
-    net.publish(1, HISTORY, keyed(HISTORY - 1), Level::Local);
+    for (request, age) in (HISTORY..).zip([1, 90, 130]) {
+        net.publish(1, request, keyed(HISTORY - age), Level::Local);
+    }
     net.run(100);
     let (own, mut config) = (net.peer(1), Config::new(addr(1)));
     config.retention.keys_max = 100;
-    let (mut suppressed, mut first_key_until) = (Vec::new(), 0);
+    let mut suppressed = Vec::new();
     let keys = || Box::new(Keys([1; 32]));
     Replica::new(config, keys(), keys(), net.crash(1).recovered(own), 0, &mut |batch| {
         suppressed.extend_from_slice(batch.suppressed);
-        if (batch.first_copy)(&key(0)).is_some() {
-            first_key_until = suppressed.len();
-        }
     });
-    assert!((100..130).contains(&first_key_until), "{first_key_until}");
+    assert_eq!(suppressed[HISTORY as usize..], [true, true, false]);
     assert_eq!(suppressed.iter().position(|is_copy| *is_copy), Some(HISTORY as usize));
 }

@@ -35,7 +35,7 @@ const CONSUMERS_EXAMPLES: &str = "Examples:
   cairn events consumers --delete match-7  # delete one, with its cursor";
 const DEAD_LETTER_EXAMPLES: &str = "Examples:
   cairn events aside            # list dead-lettered events
-  cairn events aside --publish  # republish them to every consumer
+  cairn events aside --publish  # republish them
   cairn events aside --drop     # discard them";
 
 /// Publish and follow cluster events, and handle dead-lettered ones
@@ -54,7 +54,7 @@ enum Action {
     Aside(DeadLetterArgs),
 }
 
-/// Publish an event, which every consumer receives once
+/// Publish an event, which each of its consumers receives once
 #[derive(Debug, clap::Args)]
 #[command(before_help = PUBLISH_EXAMPLES)]
 struct Publish {
@@ -62,7 +62,7 @@ struct Publish {
     topic: String,
     /// Payload, as JSON
     payload: String,
-    /// Deliver it only to consumers of this channel [default: the whole fleet]
+    /// Deliver it to the consumers of this channel, or of all with '*' [default: channels with the names of the agent's]
     #[arg(long, value_name = "RULESET/NAME")]
     channel: Option<String>,
     /// Deduplication key, as SCOPE:NUMBER; events with the same key are delivered once
@@ -91,7 +91,7 @@ struct Tail {
     /// Comma-separated topics to follow [default: all]
     #[arg(long, value_name = "TOPICS", default_value = "")]
     topics: String,
-    /// Comma-separated channels to follow, besides events for the whole fleet [default: those that the agent serves]
+    /// Comma-separated channels to follow, or '*' for all [default: those that the agent serves]
     #[arg(long, value_name = "CHANNELS")]
     channel: Option<String>,
     /// Skip events older than this, such as 30s, and report their number

@@ -6,6 +6,7 @@ use indexmap::IndexMap;
 use indexmap::map::Entry;
 
 use super::FirstCopy;
+use crate::events::name_table::NamesId;
 use crate::records::keys::{Displaced, KeyDigest, KeyKind};
 use crate::types::id::{Dot, Stream};
 
@@ -101,7 +102,12 @@ impl Keys {
                 Some(*first.get())
             }
             Entry::Vacant(vacant) => {
-                vacant.insert(FirstCopy { position, index, epoch: stream.incarnation.epoch });
+                vacant.insert(FirstCopy {
+                    position,
+                    index,
+                    epoch: stream.incarnation.epoch,
+                    names: 0,
+                });
                 None
             }
         }
@@ -123,13 +129,13 @@ impl Keys {
         &mut self,
         after: Dot,
         count_max: usize,
-    ) -> Vec<(u64, KeyKind, KeyDigest)> {
+    ) -> Vec<(u64, KeyKind, KeyDigest, NamesId)> {
         let mut found = Vec::new();
         for (pool, kind) in self.pools.iter_mut().zip(KeyKind::ALL) {
             pool.sort();
             let uses = pool.uses.get(&after.stream).map_or(&[][..], Vec::as_slice);
             let later = &uses[uses.partition_point(|one| one.seq <= after.seq)..];
-            found.extend(later.iter().take(count_max).map(|one| (one.seq, kind, one.key)));
+            found.extend(later.iter().take(count_max).map(|one| (one.seq, kind, one.key, 0)));
         }
         found.sort_by_key(|(seq, ..)| *seq);
         found.truncate(count_max);

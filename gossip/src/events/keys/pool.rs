@@ -1,4 +1,7 @@
 //! The event keys of one kind.
+//!
+//! A key has an entry for its first copy, and one of the next *rank* for each later copy that is addressed to other
+//! channel names. So staging's key does not suppress production's event, and a new key still takes one lookup.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +24,13 @@ pub(super) struct Pool {
     uses_count: usize,
 }
 
+/// Returns the digest under which a key's entry of this rank is stored. For rank 0 that is the key itself.
+fn ranked(key: KeyDigest, rank: usize) -> KeyDigest {
+    // An odd factor spreads the rank over all bits, which the filters use without hashing.
+    let mask = (rank as u128).wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835);
+    (u128::from_le_bytes(key) ^ mask).to_le_bytes()
+}
+
 impl Pool {
     pub(super) fn new(paging: &Paging) -> Pool {
         let (first, renewed) = (Runs::new(paging.clone()), Runs::new(paging.clone()));
@@ -31,26 +41,35 @@ impl Pool {
         self.uses_count
     }
 
-    /// Records a copy of an event. Returns the first one if the key was already used.
+    /// Records a copy of an event. Returns the earlier copies that have an entry. This copy gets one too, unless one
+    /// of them `covers` its channel names.
     pub(super) fn insert(
         &mut self,
         key: KeyDigest,
         dot: Dot,
         copy: FirstCopy,
-    ) -> Option<FirstCopy> {
-        let uses = self.uses.entry(dot.stream).or_insert_with(|| Uses::new(&self.paging));
-        uses.push(KeyUse { seq: dot.seq, position: copy.position, key });
-        self.uses_count += 1;
-        let Some(known) = self.first(&key) else {
-            self.first.put(key, copy);
-            return None;
-        };
-        let first = FirstCopy { epoch: known.epoch.max(copy.epoch), ..known };
-        if first != known {
-            self.renewed.remove(BTreeMap::from([(key, known.position)]));
-            self.renewed.put(key, first);
+        covers: impl Fn(&FirstCopy) -> bool,
+    ) -> Vec<FirstCopy> {
+        let (mut earlier, mut entry) = (Vec::new(), key);
+        while let Some(known) = self.first(&entry) {
+            let first = FirstCopy { epoch: known.epoch.max(copy.epoch), ..known };
+            if first != known {
+                self.renewed.remove(BTreeMap::from([(entry, known.position)]));
+                self.renewed.put(entry, first);
+            }
+            earlier.push(first);
+            entry = ranked(key, earlier.len());
         }
-        Some(first)
+        let mut rank = 0;
+        if !earlier.iter().any(covers) {
+            self.first.put(entry, copy);
+            // Each entry of a key has another id of names, so their number fits.
+            rank = earlier.len() as u16;
+        }
+        let uses = self.uses.entry(dot.stream).or_insert_with(|| Uses::new(&self.paging));
+        uses.push(KeyUse { seq: dot.seq, position: copy.position, key, names: copy.names, rank });
+        self.uses_count += 1;
+        earlier
     }
 
     pub(super) fn first(&self, key: &KeyDigest) -> Option<FirstCopy> {
@@ -101,8 +120,8 @@ impl Pool {
         for ((stream, uses), (before, at)) in self.uses.iter_mut().zip(counts) {
             let (lost, all) = shares[&stream.incarnation.epoch];
             let count = before + (at * lost).div_ceil(all);
-            let next = uses.remove(count, named_from, |KeyUse { key, position, .. }| {
-                let latest: &mut u64 = removed.entry(key).or_default();
+            let next = uses.remove(count, named_from, |KeyUse { key, position, rank, .. }| {
+                let latest: &mut u64 = removed.entry(ranked(key, rank.into())).or_default();
                 *latest = position.max(*latest);
                 if removed.len() >= chunk_count {
                     remove(std::mem::take(&mut removed));

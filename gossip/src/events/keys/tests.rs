@@ -64,6 +64,7 @@ enum Step {
     Break,
 }
 
+const ALL: &ChannelNames = &ChannelNames::ALL;
 const STREAMS: u8 = 6;
 const KEYS: u8 = 90;
 
@@ -113,7 +114,8 @@ impl Pair {
             self.keys.insert_published(key, dot, position);
             self.model.insert_published(key, dot, position);
         }
-        self.keys.insert((kind, key), dot, at) == self.model.insert((kind, key), dot, at)
+        self.keys.insert((kind, key), ALL, dot, at)
+            == self.model.insert((kind, key), dot, at).as_slice()
     }
 
     fn add(&mut self, number: u8, keys: &[(usize, u8)], is_fetched: bool) -> bool {
@@ -229,7 +231,7 @@ fn an_index_at_its_limit_takes_no_more_pages() {
     for seq in 1..5_000_u64 {
         let key = numbered(seq);
         let dot = Dot { stream: stream(0), seq };
-        assert_eq!(keys.insert((KeyKind::Forwarded, key), dot, (seq, 0)), None);
+        assert_eq!(keys.insert((KeyKind::Forwarded, key), ALL, dot, (seq, 0)), []);
         keys.insert_published(key, dot, seq);
         keys.limit(500);
     }
@@ -260,7 +262,7 @@ fn large_index(kind: KeyKind, position: impl Fn(u64) -> u64) -> (Keys, Arc<Disk>
         let dot = Dot { stream: stream(if seq < 3_000 { 0 } else { 2 }), seq };
         match kind {
             KeyKind::Idempotency => keys.insert_published(numbered(seq), dot, position(seq)),
-            _ => _ = keys.insert((kind, numbered(seq)), dot, (position(seq), 0)),
+            _ => _ = keys.insert((kind, numbered(seq)), ALL, dot, (position(seq), 0)),
         }
     }
     (keys, disk)
@@ -322,9 +324,9 @@ fn dot(seq: u8) -> Dot {
 #[test]
 fn forwarded_events_do_not_displace_event_keys() {
     let mut keys = Keys::new(&Paging::default());
-    keys.insert((KeyKind::Event, [1; 16]), dot(1), (1, 0));
+    keys.insert((KeyKind::Event, [1; 16]), ALL, dot(1), (1, 0));
     for n in 2..=20 {
-        keys.insert((KeyKind::Forwarded, [n; 16]), dot(n), (n.into(), 0));
+        keys.insert((KeyKind::Forwarded, [n; 16]), ALL, dot(n), (n.into(), 0));
         keys.insert_published([n; 16], dot(n), n.into());
         assert_eq!(keys.limit(3), []);
     }
@@ -348,7 +350,7 @@ fn fetched_keys_are_displaced_oldest_first() {
         Dot { stream, seq: n.into() }
     };
     for n in 1..=50 {
-        keys.insert((KeyKind::Forwarded, [n; 16]), dot(n), (7, NOT_IN_LOG));
+        keys.insert((KeyKind::Forwarded, [n; 16]), ALL, dot(n), (7, NOT_IN_LOG));
     }
     keys.limit(30);
     let is_kept = |n: &u8| keys.first((KeyKind::Forwarded, [*n; 16])).is_some();
@@ -360,8 +362,34 @@ fn fetched_keys_are_displaced_oldest_first() {
 fn keys_are_listed_in_stream_order() {
     let mut keys = Keys::new(&Paging::default());
     for n in [5, 6, 1, 2, 3, 4] {
-        keys.insert((KeyKind::ALL[usize::from(n % 2)], [n; 16]), dot(n), (0, 0));
+        keys.insert((KeyKind::ALL[usize::from(n % 2)], [n; 16]), ALL, dot(n), (0, 0));
     }
     let listed: Vec<u64> = keys.list_after(dot(2), 3).iter().map(|(seq, ..)| *seq).collect();
     assert_eq!(listed, [3, 4, 5]);
+}
+
+#[test]
+fn a_key_has_an_entry_for_each_copy_that_reaches_further_names() {
+    let mut keys = Keys::new(&Paging::default());
+    let insert = |keys: &mut Keys, kind, n: u8, channels: &[&str]| {
+        let names = ChannelNames::of(channels);
+        let earlier = keys.insert((kind, [1; 16]), &names, dot(n), (n.into(), 0));
+        Vec::from_iter(earlier.iter().map(|first| first.position))
+    };
+    insert(&mut keys, KeyKind::Event, 1, &["a/staging"]);
+    assert_eq!(insert(&mut keys, KeyKind::Event, 2, &["a/prod", "a/eu"]), [1]);
+    assert_eq!(insert(&mut keys, KeyKind::Event, 3, &["b/prod"]), [1, 2]);
+    assert_eq!(insert(&mut keys, KeyKind::Event, 4, &[]), [1, 2]);
+    assert_eq!(insert(&mut keys, KeyKind::Event, 5, &["a/us"]), [1, 2, 4]);
+    assert_eq!(insert(&mut keys, KeyKind::Event, 6, &[]), [1, 2, 4]);
+    // Peers get the key itself, which release 0.11 knows too.
+    assert!(keys.list_after(dot(0), 9).iter().map(|(_, _, key, _)| *key).eq([[1; 16]; 6]));
+
+    keys.limit(0);
+    for n in [7, 8] {
+        insert(&mut keys, KeyKind::Forwarded, n, &[&format!("a/{n}")]);
+    }
+    assert_eq!(insert(&mut keys, KeyKind::Forwarded, 9, &[]), [7]);
+    insert(&mut keys, KeyKind::Event, 10, &["a/staging"]);
+    assert_eq!(insert(&mut keys, KeyKind::Event, 11, &["a/prod"]), [10], "all were displaced");
 }

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Oldest;
+use crate::events::name_table::NamesId;
 use crate::records::keys::KeyDigest;
 use crate::types::paged::{Paged, Paging};
 
@@ -11,6 +12,9 @@ pub(super) struct KeyUse {
     pub(super) seq: u64,
     pub(super) position: u64,
     pub(super) key: KeyDigest,
+    pub(super) names: NamesId,
+    /// The rank of the entry that this use added to the index, or 0.
+    pub(super) rank: u16,
 }
 
 /// Except for `push` and `len`, its methods need a call of [`Uses::sort`] first.

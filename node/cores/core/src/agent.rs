@@ -117,7 +117,7 @@ impl Agent {
             ..config.gossip.clone()
         };
         let replica = Replica::new(gossip, verify, sign, replica, seed, &mut |batch| {
-            log.push(batch.position, batch.header, batch.suppressed, batch.first_copy)
+            log.push(batch.position, batch.header, batch.suppressed, batch.repeats)
         });
         log.raise_horizon(replica.vector().horizon());
         Agent {
@@ -344,9 +344,10 @@ impl Agent {
         let mut derived = std::mem::take(&mut self.derived);
         for output in outputs.drain(..) {
             match &output {
-                cairn_gossip::Output::Delivered { position, header, suppressed, .. } => {
-                    self.log
-                        .push(*position, header, suppressed, |key| self.replica.first_copy(key));
+                cairn_gossip::Output::Delivered {
+                    position, header, suppressed, repeats, ..
+                } => {
+                    self.log.push(*position, header, suppressed, repeats);
                     log_changed = true;
                 }
                 cairn_gossip::Output::Truncated { first } => {
@@ -354,7 +355,9 @@ impl Agent {
                     log_changed = true;
                 }
                 cairn_gossip::Output::Gap { streams, copies } => {
-                    copies.iter().for_each(|(first, copy)| self.log.add_copy(*first, *copy));
+                    for (first, copy, names) in copies {
+                        self.log.add_copy(*first, *copy, names);
+                    }
                     streams.iter().for_each(|prefix| self.log.skip(prefix));
                     log_changed = true;
                 }

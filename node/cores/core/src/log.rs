@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_gossip::channel_names::is_shared;
 use cairn_gossip::cursor::{Entry, Slot};
 use cairn_gossip::{
-    BatchHeader, Cursor, Dot, DotRange, Dropped, EventKey, Evicted, Incarnations, Paged, Paging,
-    PositionIndex, Stream, VersionVector, era, tombstone,
+    BatchHeader, ChannelNames, Cursor, Dot, DotRange, Dropped, Evicted, Incarnations, Paged,
+    Paging, PositionIndex, Repeat, Stream, VersionVector, era, tombstone,
 };
 use serde::{Deserialize, Serialize};
 
@@ -17,15 +18,31 @@ pub(crate) struct Item {
     /// Index within the batch.
     pub(crate) index: u32,
     pub(crate) dot: Dot,
-    topic: u32,
-    channel: Option<u32>,
+    pub(crate) topic: u32,
+    recipients: Recipients,
     pub(crate) kind: Kind,
     /// Timestamp by the publisher's clock.
     pub(crate) time_ms: u64,
     /// The batch's [era].
     pub(crate) era: u64,
-    /// Whether an earlier event with the same key was delivered on this node.
+    /// Whether an earlier event with the same key was delivered on this node, to all recipients of this one.
     suppressed: bool,
+}
+
+/// The consumers that an event is addressed to. The numbers are ids of interned names.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Recipients {
+    All,
+    Channel(u32),
+    Names(u32),
+}
+
+/// Another event with the key of an event in the log. It matters only to its own recipients.
+#[derive(Debug)]
+struct Duplicate {
+    /// `None` if it comes first on this node. Otherwise a consumer may have seen it at another node.
+    later: Option<Dot>,
+    names: ChannelNames,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,7 +78,7 @@ impl Item {
 #[derive(Debug)]
 pub(crate) struct Filter {
     pub(crate) topics: Vec<String>,
-    /// Events without a channel always pass.
+    /// An event without a channel passes if it shares a name with one of these.
     pub(crate) channels: Vec<String>,
 }
 
@@ -78,8 +95,8 @@ pub(crate) struct Log {
     /// Interned topic and channel names.
     names: Vec<String>,
     name_ids: BTreeMap<String, u32>,
-    /// The suppressed duplicates of each event in `items`. Events without duplicates have no entry.
-    copies: BTreeMap<Dot, Vec<Dot>>,
+    /// The duplicates of each event in `items` that is not suppressed. Events without duplicates have no entry.
+    copies: BTreeMap<Dot, Vec<Duplicate>>,
     /// The evicted or skipped prefix of each stream.
     dropped: VersionVector,
     /// Number of changes to `dropped`.
@@ -111,27 +128,34 @@ impl Log {
         }
     }
 
-    /// Appends a batch. `first_copy` returns the first event with a key, if still in the log. `suppressed`
-    /// holds the replica's duplicate flags. O(events × log n).
+    /// Appends a batch. `suppressed` and `repeats` are the duplicates that the replica
+    /// has found in it. O(events × log n).
     pub(crate) fn push(
         &mut self,
         position: u64,
         header: &BatchHeader,
         suppressed: &[bool],
-        first_copy: impl Fn(&EventKey) -> Option<Dot>,
+        repeats: &[Repeat],
     ) {
         let BatchHeader { stream, first_seq, .. } = *header;
         // A batch that expired during its write keeps its position, and counts as seen.
         if first_seq == 1 && stream.incarnation.epoch >= self.delivered.horizon() {
             self.incarnations.insert(stream, header.parent);
         }
-        let mut keys = header.keys.iter().peekable();
+        let (mut keys, mut repeats) = (header.keys.iter().peekable(), repeats.iter().peekable());
         for (index, event) in (0_u32..).zip(&header.events) {
             let dot = Dot { stream, seq: first_seq.saturating_add(u64::from(index)) };
             let key = keys.next_if(|(at, _)| *at == index).map(|(_, key)| key);
             let suppressed = suppressed.get(index as usize) == Some(&true);
-            if let Some(first) = key.filter(|_| suppressed).and_then(&first_copy) {
-                self.add_copy(first, dot);
+            while let Some(Repeat { first, names, .. }) = repeats.next_if(|one| one.index == index)
+            {
+                if let Some(first) = first {
+                    self.add_copy(*first, dot, &event.names);
+                }
+                if !suppressed {
+                    let earlier = Duplicate { later: None, names: names.clone() };
+                    self.copies.entry(dot).or_default().push(earlier);
+                }
             }
             let mut channel = event.channel.as_deref();
             let kind = match key.zip(channel) {
@@ -147,7 +171,12 @@ impl Log {
                 }
                 _ => key.map_or(Kind::Plain, |_| Kind::Keyed),
             };
-            let (topic, channel) = (self.name_id(&event.topic), channel.map(|it| self.name_id(it)));
+            let topic = self.name_id(&event.topic);
+            let recipients = match channel {
+                Some(channel) => Recipients::Channel(self.name_id(channel)),
+                None if event.names.is_all() => Recipients::All,
+                None => Recipients::Names(self.name_id(event.names.as_str())),
+            };
             let (time_ms, era) = (event.time_ms, era::of(header.lamport));
             self.positions.push(dot, self.end() as u64);
             self.items.push(Item {
@@ -155,7 +184,7 @@ impl Log {
                 index,
                 dot,
                 topic,
-                channel,
+                recipients,
                 kind,
                 time_ms,
                 era,
@@ -165,8 +194,9 @@ impl Log {
         }
     }
 
-    /// Records a duplicate: a consumer that has seen `copy` must not receive `first`.
-    pub(crate) fn add_copy(&mut self, first: Dot, copy: Dot) {
+    /// Records a duplicate: a recipient of `copy` that has seen it must not receive `first`.
+    pub(crate) fn add_copy(&mut self, first: Dot, copy: Dot, names: &ChannelNames) {
+        let copy = Duplicate { later: Some(copy), names: names.clone() };
         self.copies.entry(first).or_default().push(copy);
     }
 
@@ -252,7 +282,9 @@ impl Log {
         self.dropped.raise_horizon(horizon);
         self.evicted.retain(|stream, _| stream.incarnation.epoch >= horizon);
         self.copies.retain(|first, copies| {
-            copies.retain(|dot| dot.stream.incarnation.epoch >= horizon);
+            copies.retain(|copy| {
+                copy.later.is_none_or(|dot| dot.stream.incarnation.epoch >= horizon)
+            });
             first.stream.incarnation.epoch >= horizon && !copies.is_empty()
         });
     }
@@ -287,24 +319,44 @@ impl Log {
 
     /// Returns whether `item` matches `filter` and is not a duplicate.
     ///
-    /// An event is a duplicate if this node suppressed it, or if `seen` contains another event with its key.
+    /// An event is a duplicate if another one with its key is addressed to this consumer, and either precedes it on
+    /// this node or is in `seen`.
     pub(crate) fn should_deliver(
         &self,
         item: &Item,
         filter: &Filter,
         seen: &VersionVector,
     ) -> bool {
-        let admits = |allowed: &[String], id: u32| {
-            allowed.is_empty()
-                || self.names.get(id as usize).is_none_or(|name| allowed.contains(name))
+        let is_recipient = || match item.recipients {
+            Recipients::All => true,
+            Recipients::Channel(id) => self.admits(&filter.channels, id),
+            Recipients::Names(id) => is_shared(self.name(id), &filter.channels),
+        };
+        let was_received = |Duplicate { later, names }: &Duplicate| {
+            later.is_none_or(|dot| seen.contains(&dot))
+                && is_shared(names.as_str(), &filter.channels)
         };
         !item.suppressed
-            && (admits(&filter.topics, item.topic) || matches!(item.kind, Kind::Tombstone { .. }))
-            && item.channel.is_none_or(|channel| admits(&filter.channels, channel))
-            && !self
-                .copies
-                .get(&item.dot)
-                .is_some_and(|copies| copies.iter().any(|copy| seen.contains(copy)))
+            && (self.admits(&filter.topics, item.topic)
+                || matches!(item.kind, Kind::Tombstone { .. }))
+            && is_recipient()
+            && !self.copies.get(&item.dot).is_some_and(|copies| copies.iter().any(was_received))
+    }
+
+    /// Returns the topic and the channel names of `item`, if only those names keep it from matching `filter`.
+    pub(crate) fn withheld(&self, item: &Item, filter: &Filter) -> Option<(&str, &str)> {
+        let Recipients::Names(names) = item.recipients else { return None };
+        let (topic, names) = (self.name(item.topic), self.name(names));
+        (self.admits(&filter.topics, item.topic) && !is_shared(names, &filter.channels))
+            .then_some((topic, names))
+    }
+
+    fn admits(&self, allowed: &[String], id: u32) -> bool {
+        allowed.is_empty() || allowed.iter().any(|name| name == self.name(id))
+    }
+
+    fn name(&self, id: u32) -> &str {
+        self.names.get(id as usize).map_or("", String::as_str)
     }
 
     #[cfg(debug_assertions)]

@@ -35,6 +35,9 @@ pub enum Output {
     Closed { session: SessionId, reason: ConsumerError },
     /// Delivers an event to a session. The shell reads the payload from the node's log.
     Deliver { session: SessionId, delivery: Delivery },
+    /// A session has passed over an event on one of its topics, which is addressed to other channel `names`. Each
+    /// session reports a topic once.
+    Withheld { session: SessionId, topic: String, names: String },
     /// The response to an ack or a deletion, after the cursor's fsync.
     Acked { request: u64, result: Result<(), ConsumerError> },
     /// Builds and smoke-tests a stored bundle's image and modules, then reports

@@ -15,7 +15,8 @@ pub const BATCH_COUNT_MAX: usize = 256;
 pub struct Publish {
     /// The topic that consumers filter by.
     pub topic: String,
-    /// Only consumers of this channel receive the event; without one, all do.
+    /// Only consumers of this channel receive the event; with `*`, all do. The default is the consumers that share a
+    /// channel name with the agent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
     /// Any JSON, kept byte for byte.
@@ -117,7 +118,7 @@ pub struct Delivered {
     /// The id that was returned to the publisher.
     pub id: String,
     pub topic: String,
-    /// The channel, unless the event is for the whole fleet.
+    /// The channel, if the event was published for exactly one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub channel: Option<String>,
     /// The payload, if it is JSON.

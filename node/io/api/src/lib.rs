@@ -187,12 +187,15 @@ impl Api {
         Channel::of(channel, record.as_ref())
     }
 
-    /// Checks that this agent serves an event's channel, or that the fleet has a record of it.
+    /// Checks that an event's channel is `*`, that this agent serves it, or that the fleet has a record of it.
     ///
     /// # Errors
     /// 404 otherwise, because a mistyped channel would reach no consumer. 503 until the agent has
     /// synchronized.
     pub async fn check_event_channel(&self, name: &str) -> Result<(), Problem> {
+        if name == cairn_gossip::channel_names::ALL_CHANNELS {
+            return Ok(());
+        }
         let (served, known) = (
             self.agent.channels(),
             self.agent.event_channel(name).await.map_err(Problem::stopped)?,

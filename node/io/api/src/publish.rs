@@ -8,7 +8,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
 use cairn_agent::agent::{IDEMPOTENCY_BYTES_MAX, PublishError, PublishEvent, Published};
-use cairn_gossip::{Cursor, Event, EventKey, Level};
+use cairn_gossip::channel_names::ALL_CHANNELS;
+use cairn_gossip::{ChannelNames, Cursor, Event, EventKey, Level};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::events::{
     Accepted, AcceptedBatch, BatchEvent, Publish, PublishBatch, parse_level, show_level,
@@ -74,9 +75,11 @@ impl Settings {
         BatchEvent { topic, channel, payload, key }: BatchEvent,
         idempotency: Option<String>,
     ) -> PublishEvent {
+        let is_for_all = channel.as_deref() == Some(ALL_CHANNELS);
         PublishEvent {
             topic,
-            channel,
+            channel: channel.filter(|_| !is_for_all),
+            names: is_for_all.then_some(ChannelNames::ALL),
             payload: payload
                 .map_or_else(Bytes::new, |raw| String::from(Box::<str>::from(raw)).into()),
             key: key.map(|key| EventKey { scope: key.scope, n: key.n }),
@@ -188,6 +191,7 @@ async fn check_retry(
     if !published.is_retry {
         return Ok(());
     }
+    // The channel names may differ: the agent may have been upgraded or reconfigured since.
     let differs = |first: &Event| {
         (&first.topic, &first.routing.channel, first.own_key())
             != (&retry.topic, &retry.channel, retry.key.as_ref())

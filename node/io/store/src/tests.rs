@@ -1,5 +1,6 @@
 //! Recovery from crashes, torn writes and flipped bits.
 
+mod channel_names;
 mod golden;
 #[cfg(target_os = "linux")]
 mod small_volume;

@@ -132,6 +132,10 @@ pub struct Args {
     /// Node labels that rollout steps can select (repeatable or comma-separated)
     #[arg(long, env = "CAIRN_LABELS", value_name = "NAME", value_delimiter = ',', value_parser = label)]
     pub(super) label: Vec<String>,
+    /// Send this agent's events without a channel to all consumers, not only to those whose channels have the
+    /// same name; for a fleet whose channels are regions
+    #[arg(long, env = "CAIRN_FLEET_WIDE_EVENTS", value_parser = clap::builder::BoolishValueParser::new())]
+    pub(super) fleet_wide_events: bool,
     /// Event retention for offline consumers, from 1m to 4d
     #[arg(long, env = "CAIRN_KEEP_EVENTS", value_name = "DURATION", default_value = "3d",
           value_parser = event_retention)]

@@ -194,6 +194,7 @@ fn agent_config(
         channels,
         is_sampling: !args.no_sampling,
         is_ephemeral: args.ephemeral,
+        has_fleet_wide_events: args.fleet_wide_events,
         games: args.games,
         gates,
         servers,

@@ -80,11 +80,19 @@ async fn a_sidecar_with_a_small_log_skips_old_events_and_knows_their_keys() -> R
     // The age of the events is the condition: none is skipped in its first ten seconds.
     tokio::time::sleep(std::time::Duration::from_secs(10)).await;
 
-    cluster.add(Role::SeedsOnly, &[PROD], &["--ephemeral", "CAIRN_EVENT_LOG=1MiB"]).await?;
+    let settings = ["--ephemeral", "CAIRN_EVENT_LOG=1MiB"];
+    cluster.add(Role::SeedsOnly, &[PROD, "hunt/staging"], &settings).await?;
+    let staging = "test&channel=hunt/staging";
     cluster.subscribe(1, "game").await?;
+    cluster.subscribe(1, staging).await?;
     cluster.post(0, "/v1/events", None, &keyed).await?.ok()?;
-    cluster.publish_event(0, "last").await?;
+    // So far, only production has had the key.
+    for mut event in [keyed, json!({"topic": "t", "payload": "last"})] {
+        event["channel"] = json!("*");
+        cluster.post(0, "/v1/events", None, &event).await?.ok()?;
+    }
     assert_eq!(cluster.payloads(1, "game").await?, json!(["last"]));
+    assert_eq!(cluster.payloads(1, staging).await?, json!(["first", "last"]));
     let sent = cluster.metric(0, r#"cairn_gossip_sent_bytes_total{kind="events"}"#).await?;
     let stored = cluster.metric(1, "cairn_log_bytes ").await?;
     assert!(sent < 1.5e6 && stored < 1.5e6, "of 4 MB, {sent} B were sent and {stored} B stored");

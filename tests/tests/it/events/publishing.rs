@@ -68,6 +68,57 @@ async fn channel_event_reaches_only_that_channels_consumers() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn event_without_a_channel_reaches_the_channel_names_of_its_agent() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::embedded().await?;
+    let [controller, hunt, lobby, staging, region] = [0, 1, 2, 3, 4];
+    cluster.add(Role::Controller, &[], &[]).await?;
+    cluster.add(Role::SeedsOnly, &[PROD], &[]).await?;
+    cluster.add(Role::SeedsOnly, &["lobby/prod"], &[]).await?;
+    cluster.add(Role::SeedsOnly, &["hunt/staging"], &["--ephemeral"]).await?;
+    cluster.add(Role::SeedsOnly, &["hunt/eu"], &["CAIRN_FLEET_WIDE_EVENTS=true"]).await?;
+    let everything = json!(["test", "test 1", "lobby", "all 2", "*", "region", "last"]);
+    let consumers = [
+        (hunt, "game", json!(["prod 1", "lobby", "all 2", "*", "region", "last"])),
+        (staging, "game", json!(["test", "test 1", "all 2", "*", "region", "last"])),
+        (region, "game", json!(["all 1", "all 2", "*", "region", "last"])),
+        (hunt, "audit&channel=*", everything.clone()),
+        (controller, "audit", everything),
+    ];
+    for (agent, query, _) in &consumers {
+        cluster.subscribe(*agent, query).await?;
+    }
+    let plain = |payload| json!({"topic": "grant", "payload": payload});
+    let keyed =
+        |payload, n| json!({"topic": "grant", "payload": payload, "key": {"scope": "s", "n": n}});
+    let for_all = json!({"topic": "grant", "payload": "*", "channel": "*"});
+    for (agent, events) in [
+        (staging, json!([plain("test"), keyed("test 1", 1)])),
+        (lobby, json!([keyed("prod 1", 1), plain("lobby")])),
+        (controller, json!([keyed("all 1", 1), keyed("all 2", 2)])),
+        (hunt, json!([keyed("repeat", 1), keyed("repeat", 2)])),
+        (staging, json!([for_all])),
+        (region, json!([plain("region")])),
+    ] {
+        cluster.post(agent, "/v1/events/batch", None, &json!({"events": events})).await?.ok()?;
+        cluster.await_events().await?;
+    }
+    cluster.cli(staging)?.ok(r#"events publish grant "last" --channel *"#).await?;
+    for (agent, query, expected) in &consumers {
+        assert_eq!(cluster.payloads(*agent, query).await?, *expected, "{query} at {agent}");
+    }
+    // A second session passes over the same events.
+    assert_eq!(cluster.payloads(hunt, "game").await?, consumers[0].2);
+    cluster.await_log(hunt, "WARN", "events withheld").await?;
+    assert_eq!(cluster.log(hunt)?.matches("events withheld").count(), 1);
+
+    cluster.stop(hunt).await?;
+    cluster.start(hunt).await?;
+    assert_eq!(cluster.payloads(hunt, "game").await?, consumers[0].2, "after a restart");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn publish_with_cursor_ahead_is_retryable() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::with_agents(1).await?;

@@ -1,7 +1,7 @@
-//! Cursors and event keys in a fleet of two releases.
+//! Cursors, event keys and channel names in a fleet of two releases.
 
 use anyhow::Result;
-use cairn_harness::slot;
+use cairn_harness::{http, slot};
 use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role};
 use cairn_tests::subscriber::Subscriber;
 use serde_json::json;
@@ -42,6 +42,58 @@ async fn cursor_moves_between_releases_while_publishers_restart() -> Result<()> 
     for game in games {
         assert_eq!(game.payloads(), published);
         assert!(game.gaps.is_empty(), "{game:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release"]
+async fn channel_names_pass_through_the_previous_release() -> Result<()> {
+    let _slot = slot::take();
+    let mut fleet = Fleet::builder(previous_binary().await?).build().await?;
+    // The previous release must start with the variable. Upgraded, this agent still publishes to all.
+    let region = Node::new(Role::AllKeys, &["hunt/eu"]).settings(&["CAIRN_FLEET_WIDE_EVENTS=true"]);
+    let old = fleet.prepare(region).await?;
+    let prod = fleet.prepare(Node::new(Role::SeedsOnly, &["hunt/prod"])).await?;
+    let staging = fleet.prepare(Node::new(Role::SeedsOnly, &["hunt/staging"])).await?;
+    fleet.agents[prod].set_binary(BINARY.into());
+    fleet.start_all().await?;
+    let mut games = Vec::new();
+    for agent in &fleet.agents {
+        games.push(Subscriber::new(agent, "game").await?);
+    }
+    let publish = async |fleet: &Fleet, agent: usize, payload: &str, n: u64| {
+        let event = json!({"topic": "t", "payload": payload, "key": {"scope": "grant", "n": n}});
+        let (api, key) = (fleet.api(agent)?, [("idempotency-key", payload)]);
+        http::send(api, "POST", "/v1/events", &key, event.to_string()).await?.ok()
+    };
+    let first = publish(&fleet, staging, "before", 1).await?;
+    fleet.await_events().await?;
+    fleet.stop(staging).await?;
+    fleet.agents[staging].set_binary(BINARY.into());
+    fleet.start(staging).await?;
+    assert_eq!(publish(&fleet, staging, "before", 1).await?["id"], first["id"]);
+
+    // Production can get these events only from the log of the previous release.
+    fleet.stop(prod).await?;
+    publish(&fleet, staging, "repeat", 1).await?;
+    publish(&fleet, staging, "test", 2).await?;
+    games[old].read_through(&fleet.agents[old], "test").await?;
+    fleet.stop(staging).await?;
+    fleet.start(prod).await?;
+    fleet.await_events().await?;
+    publish(&fleet, old, "real", 2).await?;
+    games[prod].read_through(&fleet.agents[prod], "real").await?;
+
+    fleet.stop(old).await?;
+    fleet.agents[old].set_binary(BINARY.into());
+    fleet.start(old).await?;
+    fleet.start(staging).await?;
+    publish(&fleet, old, "last", 3).await?;
+    for (agent, expected) in [(old, "test"), (prod, "real"), (staging, "test")] {
+        games[agent].read_through(&fleet.agents[agent], "last").await?;
+        assert_eq!(games[agent].payloads(), ["before", expected, "last"], "agent {agent}");
+        assert!(games[agent].gaps.is_empty(), "{:?}", games[agent]);
     }
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! A session's scan of the local log.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use cairn_gossip::{Cursor, Defect, Dot, Time};
 
@@ -13,6 +13,8 @@ use crate::output::{Delivery, Gap, Output};
 /// Maximum number of events that a session scans per call. A long backlog of other topics continues in the
 /// next call, so that other work is not delayed.
 pub(super) const SCAN_MAX: usize = 8_192;
+/// Maximum number of topics that a session reports as withheld. It withholds further ones in silence.
+const WITHHELD_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Session {
@@ -38,6 +40,8 @@ pub(super) struct Session {
     /// Whether the last scan stopped at [`SCAN_MAX`].
     pub(super) has_yielded: bool,
     pub(super) unacked: VecDeque<Dot>,
+    /// The ids of the topics that were reported in [`Output::Withheld`].
+    withheld: BTreeSet<u32>,
     /// The last value of [`Log::losses`] that was checked for a gap.
     checked_losses: Option<u64>,
     /// See [`Defects::deliver_again`](crate::Defects::deliver_again).
@@ -81,6 +85,7 @@ impl Session {
             next: log.start(),
             has_yielded: false,
             unacked: VecDeque::new(),
+            withheld: BTreeSet::new(),
             checked_losses: None,
             deliver_again,
             unchecked_from: usize::MAX,
@@ -188,7 +193,7 @@ impl Session {
             match disposition {
                 Disposition::Deliver => self.send_opened(id, node.epoch, out),
                 Disposition::Skip(gap) => self.report_gap(Some(gap))?,
-                Disposition::Ignore => {}
+                Disposition::Ignore => self.report_withheld(id, &item, log, out),
             }
             self.next += 1;
             self.position.advance(&item, log);
@@ -207,6 +212,16 @@ impl Session {
             self.position.cursor.caught_up_in = node.epoch;
         }
         Ok(false)
+    }
+
+    fn report_withheld(&mut self, id: SessionId, item: &Item, log: &Log, out: &mut Vec<Output>) {
+        if self.withheld.len() < WITHHELD_MAX
+            && !self.withheld.contains(&item.topic)
+            && let Some((topic, names)) = log.withheld(item, &self.filter)
+        {
+            self.withheld.insert(item.topic);
+            out.push(Output::Withheld { session: id, topic: topic.into(), names: names.into() });
+        }
     }
 
     fn classify(&self, item: &Item, log: &Log, now: Time) -> Disposition {

@@ -1,10 +1,12 @@
 //! Tests of the delivery guarantees, on a synthetic local order.
 
+mod channel_names;
 mod privileges;
 mod repeats;
 
 use cairn_gossip::{
-    BatchHeader, Dot, Dropped, EventHeader, EventKey, Incarnation, Incarnations, NodeId, Stream,
+    BatchHeader, ChannelNames, Dot, Dropped, EventHeader, EventKey, Incarnation, Incarnations,
+    NodeId, Repeat, Stream,
 };
 
 use super::session::SCAN_MAX;
@@ -28,7 +30,7 @@ fn cursor(entries: &[(u8, u64)]) -> Cursor {
 }
 
 fn header(dot: Dot, topic: &str, key: Option<EventKey>) -> BatchHeader {
-    let topic = topic.to_owned();
+    let (topic, names) = (topic.to_owned(), ChannelNames::ALL);
     BatchHeader {
         stream: dot.stream,
         first_seq: dot.seq,
@@ -38,7 +40,13 @@ fn header(dot: Dot, topic: &str, key: Option<EventKey>) -> BatchHeader {
         deps: VersionVector::new(),
         digest: Default::default(),
         bytes: 1,
-        events: vec![EventHeader { topic, channel: None, time_ms: START_MS, may_repeat: false }],
+        events: vec![EventHeader {
+            topic,
+            channel: None,
+            names,
+            time_ms: START_MS,
+            may_repeat: false,
+        }],
         keys: key.into_iter().map(|key| (0, key)).collect(),
         idempotency: Vec::new(),
     }
@@ -48,7 +56,8 @@ fn header(dot: Dot, topic: &str, key: Option<EventKey>) -> BatchHeader {
 struct Harness {
     log: Log,
     next_position: u64,
-    first_copies: BTreeMap<u64, Dot>,
+    /// For each key, the events that were not suppressed.
+    first_copies: BTreeMap<u64, Vec<Repeat>>,
     consumers: Consumers,
     out: Vec<Output>,
     now: Time,
@@ -89,9 +98,16 @@ impl Harness {
 
     fn append(&mut self, header: &BatchHeader, suppressed: bool) {
         let dot = Dot { stream: header.stream, seq: header.first_seq };
-        header.keys.iter().for_each(|(_, key)| _ = self.first_copies.entry(key.n).or_insert(dot));
-        let first_copy = |key: &EventKey| self.first_copies.get(&key.n).copied();
-        self.log.push(self.next_position, header, &[suppressed], first_copy);
+        let mut unkeyed = Vec::new();
+        let earlier = match header.keys.first() {
+            Some((_, key)) => self.first_copies.entry(key.n).or_default(),
+            None => &mut unkeyed,
+        };
+        self.log.push(self.next_position, header, &[suppressed], earlier);
+        if !suppressed {
+            let names = header.events[0].names.clone();
+            earlier.push(Repeat { index: 0, first: Some(dot), names });
+        }
         self.next_position += 1;
         self.consumers.pump(&self.log, &mut self.out);
     }
@@ -179,6 +195,9 @@ impl Harness {
                 assert!(seen(&delivery.cursor).contains(&delivery.dot));
                 let dot = delivery.dot;
                 format!("{session} gets {}/{}", dot.stream.origin.0[0], dot.seq)
+            }
+            Output::Withheld { session, topic, names } => {
+                format!("{session} withholds {topic} for {names}")
             }
             Output::Acked { request, result } => match result {
                 Ok(()) => format!("acked {request}"),

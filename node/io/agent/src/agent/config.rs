@@ -10,7 +10,7 @@ use cairn_bundle::scope::Scope;
 use cairn_bundle::trust::Keyring;
 use cairn_control::archive::identity::Pin;
 use cairn_coordinator::Coordinator;
-use cairn_gossip::Address;
+use cairn_gossip::{Address, ChannelNames};
 use cairn_runtime::stage::Compile;
 use cairn_trust::tls::CredentialFiles;
 
@@ -34,6 +34,8 @@ pub struct AgentConfig {
     /// Whether the disk is discarded with the agent, which then forwards its events to a controller. A
     /// controller is never ephemeral.
     pub is_ephemeral: bool,
+    /// Whether events without a channel reach all consumers, whatever the names of their channels.
+    pub has_fleet_wide_events: bool,
     /// Whether to sample the games' inputs for previews.
     pub is_sampling: bool,
     /// Listen address for gossip. A non-loopback address requires a cluster secret or a certificate from an
@@ -111,6 +113,7 @@ impl AgentConfig {
             labels: Vec::new(),
             has_games: true,
             is_ephemeral: false,
+            has_fleet_wide_events: false,
             is_sampling: true,
             gossip_listen: SocketAddr::from(([127, 0, 0, 1], 0)),
             gossip_advertise: None,
@@ -135,6 +138,14 @@ impl AgentConfig {
             limits: Limits::default(),
             defects: Defects::default(),
             metrics: None,
+        }
+    }
+
+    /// Returns the recipients of the events that are published here without a channel.
+    pub(crate) fn event_names(&self) -> ChannelNames {
+        match self.has_fleet_wide_events {
+            true => ChannelNames::ALL,
+            false => ChannelNames::of(&self.channels),
         }
     }
 }

@@ -287,6 +287,7 @@ impl Host for AgentHost {
             let event = PublishEvent {
                 topic: broadcast.topic,
                 channel: Some(broadcast.channel),
+                names: None,
                 payload: broadcast.payload,
                 // A retry returns the id of the first attempt, if that succeeded.
                 idempotency: Some(format!("{}@{}", key.scope, key.n)),

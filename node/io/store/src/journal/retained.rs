@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 
 use cairn_gossip::{
-    BatchHeader, Displaced, Dropped, DroppedKeys, NodeId, Paged, Paging, SignedBatch,
+    BatchHeader, Displaced, Dropped, DroppedKeys, KeyKind, NodeId, Paged, Paging, SignedBatch,
 };
 use redb::{ReadableDatabase, ReadableTable, TableDefinition, WriteTransaction};
 
 use crate::error::StoreError;
+use crate::journal::evicted::read_row;
 use crate::journal::{
     Journal, LOG, WriteTx, decode_batch, decode_header, decode_row, encode_row, meta, skip_corrupt,
 };
@@ -19,6 +20,8 @@ use crate::journal::{
 const EVICTED_PREFIXES: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("dropped");
 /// Keyed by the batch's former log offset.
 const EVICTED_KEYS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dropped_keys");
+/// The [`DroppedKeys::names`] of the rows of [`EVICTED_KEYS`] that have any, under the same offset.
+const EVICTED_NAMES: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("dropped_key_names");
 /// Dead-lettered batches, encoded as in the log. Not keyed by offset, since a truncated log reuses offsets.
 const DEAD_LETTERS: TableDefinition<'_, DeadLetterKey, &[u8]> = TableDefinition::new("set_aside");
 
@@ -32,6 +35,7 @@ type KeysAt = (u64, DroppedKeys);
 pub(crate) fn init(tx: &WriteTransaction) -> Result<(), StoreError> {
     tx.open_table(EVICTED_PREFIXES).map_err(StoreError::database("open dropped"))?;
     tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
+    tx.open_table(EVICTED_NAMES).map_err(StoreError::database("open dropped_key_names"))?;
     tx.open_table(DEAD_LETTERS).map_err(StoreError::database("open dead letters"))?;
     Ok(())
 }
@@ -46,10 +50,14 @@ impl Journal {
         let (prefixes, mut keys) = (self.values("dropped", EVICTED_PREFIXES)?, Paged::new(paging));
         let table =
             tx.open_table(EVICTED_KEYS).map_err(StoreError::database("open dropped_keys"))?;
+        let names =
+            tx.open_table(EVICTED_NAMES).map_err(StoreError::database("open dropped_key_names"))?;
         for row in table.iter().map_err(StoreError::database("read dropped_keys"))? {
             let (offset, value) = row.map_err(StoreError::database("read dropped_keys"))?;
             let entry = decode_row::<DroppedKeys>("dropped_keys", "", value.value());
-            keys.extend(skip_corrupt(entry)?.map(|entry| (offset.value(), entry)));
+            let Some(entry) = skip_corrupt(entry)? else { continue };
+            let names = read_row("dropped_key_names", &names, offset.value())?.unwrap_or_default();
+            keys.extend([(offset.value(), DroppedKeys { names, ..entry })]);
         }
         Ok((prefixes, keys))
     }
@@ -125,11 +133,22 @@ impl WriteTx<'_> {
             let row = header.and_then(|header| DroppedKeys::of(&header, own_ids));
             kept.extend(row.and_then(|row| row.without_displaced(offset.value(), over_limit)));
         }
-        for (offset, row) in kept {
+        let failed = || StoreError::database("write dropped_key_names");
+        let mut all_names = self.tx.open_table(EVICTED_NAMES).map_err(failed())?;
+        for (offset, DroppedKeys { stream, first_seq, keys: event_keys, idempotency, names }) in
+            kept
+        {
+            let row = (stream, first_seq, event_keys, idempotency);
             let value = encode_row("dropped_keys", &offset.to_string(), &row)?;
             keys.insert(offset, value.as_slice())
                 .map_err(StoreError::database("write dropped_keys"))?;
+            if !names.is_empty() {
+                let value = encode_row("dropped_key_names", &offset.to_string(), &names)?;
+                all_names.insert(offset, value.as_slice()).map_err(failed())?;
+            }
         }
+        let displaced = ..over_limit.0[KeyKind::Event as usize].end;
+        all_names.retain_in(displaced, |_, _| false).map_err(failed())?;
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
         Ok(())
     }
@@ -176,6 +195,9 @@ impl WriteTx<'_> {
         if let Some(last) = last_expired {
             let dropped = keys.retain_in(..=last, |_, _| false);
             dropped.map_err(StoreError::database("write dropped_keys"))?;
+            let failed = || StoreError::database("write dropped_key_names");
+            let mut names = self.tx.open_table(EVICTED_NAMES).map_err(failed())?;
+            names.retain_in(..=last, |_, _| false).map_err(failed())?;
         }
         Ok(())
     }

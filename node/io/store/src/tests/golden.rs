@@ -7,7 +7,7 @@ use redb::{Key, ReadTransaction, ReadableDatabase as _, ReadableTable as _, Tabl
 use super::*;
 
 /// Returns one line per row: the table, the key, and the value in hexadecimal.
-fn rows<K: Key + 'static>(tx: &ReadTransaction, name: &str) -> Vec<String> {
+pub(super) fn rows<K: Key + 'static>(tx: &ReadTransaction, name: &str) -> Vec<String> {
     let table = tx.open_table(TableDefinition::<K, &[u8]>::new(name)).unwrap();
     let mut lines = Vec::new();
     for row in table.iter().unwrap() {
@@ -127,12 +127,13 @@ fn rows_added_in_0_6_are_written_recovered_and_expired() {
     let state = dir.path().join("state");
     let stream = Stream { origin: NodeId([1; 16]), incarnation: Incarnation { epoch: 2, boot: 3 } };
     let mut summary = Evicted::default();
-    summary.record(Label::new("boss", Some("hunt/prod")), 2, 4);
+    summary.record(Label::new("boss", Some("hunt/prod")), &Default::default(), 2, 4);
     let keys = [KeyKind::Event, KeyKind::Forwarded].map(|kind| FetchedKeys {
         kind,
         position: 5,
         stream,
         keys: vec![(4, [7; 16])],
+        names: Default::default(),
     });
     let keys = keys.map(|row| cairn_gossip::Paging::default().store(&row));
     let forwarded = VersionVector::from_iter([(stream, 9)]);

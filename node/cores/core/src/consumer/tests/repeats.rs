@@ -186,7 +186,8 @@ fn events_beyond_the_maximum_age_are_counted_and_skipped() {
 fn idle_topic_has_no_gap_after_eviction_or_expiry() {
     let mut harness = node();
     harness.events(1, 1..=4);
-    harness.log.evicted.entry(stream(1)).or_default().record(Label::new("spawn", None), 1, 3);
+    let evicted = harness.log.evicted.entry(stream(1)).or_default();
+    evicted.record(Label::new("spawn", None), &ChannelNames::ALL, 1, 3);
     harness.log.truncate_before(3);
     harness.open_topics(7, "a", None, &["spawn"]);
     harness.close(7);

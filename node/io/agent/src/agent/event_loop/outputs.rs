@@ -83,6 +83,9 @@ impl EventLoop {
             }
             Output::Closed { session, reason } => io.consumers.on_closed(session, &reason),
             Output::Deliver { session, delivery } => io.consumers.deliver(session, &delivery, fx),
+            Output::Withheld { session, topic, names } => {
+                io.consumers.on_withheld(session, topic, &names)
+            }
             Output::Acked { request, result } => io.consumers.on_acked(request, result),
             Output::Stage { channel, generation, digest } => {
                 io.activator.stage((channel, generation, digest), core, fx)

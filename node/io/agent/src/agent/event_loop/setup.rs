@@ -279,7 +279,7 @@ pub(in crate::agent) fn launch(
             disk: Disk::new(store.clone(), writer, metrics.clone(), limits.persists_count_max),
             peers: Peers::new(links, fleet, credentials, store.clone(), limits.reads_count_max),
             consumers: Consumers::new(store.clone(), limits.deliveries_count_max),
-            publishers: Publishers::default(),
+            publishers: Publishers::new(config.event_names()),
             retention,
             uploads: Uploads::default(),
             proposals: Proposals::default(),

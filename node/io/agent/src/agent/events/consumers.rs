@@ -1,6 +1,6 @@
 //! Consumer sessions and event delivery.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -14,6 +14,9 @@ use super::cache::BatchCache;
 use crate::agent::interface::effects::Effects;
 use crate::agent::interface::error::ConsumeError;
 use crate::agent::interface::request::{ConsumeReply, Consumer, Delivery};
+
+/// Maximum number of topics that are logged as withheld. Further ones are withheld in silence.
+const WITHHELD_MAX: usize = 256;
 
 type AckReply = oneshot::Sender<Result<(), ConsumeError>>;
 
@@ -36,6 +39,8 @@ pub(crate) struct Consumers {
     /// The last id of a session or an ack.
     last_id: u64,
     deliveries_count_max: usize,
+    /// The topics that were logged as withheld.
+    withheld: BTreeSet<String>,
 }
 
 impl Consumers {
@@ -47,6 +52,7 @@ impl Consumers {
             acks: BTreeMap::new(),
             last_id: 0,
             deliveries_count_max,
+            withheld: BTreeSet::new(),
         }
     }
 
@@ -108,6 +114,19 @@ impl Consumers {
                     .store(matches!(reason, ConsumerError::Superseded { .. }), Relaxed);
                 tracing::info!(consumer = closed.name, %reason, "consumer session ended");
             }
+        }
+    }
+
+    /// Logs the first event of each topic that a consumer does not get because of its channel names.
+    pub(crate) fn on_withheld(&mut self, session: SessionId, topic: String, names: &str) {
+        if self.withheld.len() < WITHHELD_MAX && self.withheld.insert(topic.clone()) {
+            tracing::warn!(
+                topic,
+                names,
+                consumer = self.sessions.get(&session).map(|open| open.name.as_str()),
+                "events withheld: their agent serves channels of other names; to deliver such events, \
+                 publish them with the channel \"*\", or set CAIRN_FLEET_WIDE_EVENTS=true on that agent"
+            );
         }
     }
 

@@ -39,6 +39,7 @@ pub(crate) fn republish_request(dot: Dot, event: GossipEvent) -> PublishEvent {
     PublishEvent {
         topic: event.topic,
         channel: event.routing.channel,
+        names: Some(event.routing.names),
         payload: event.payload,
         key: event.key,
         idempotency: Some(format!("set aside {dot}")),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_gossip::{Event, Input, Publish, Routing};
+use cairn_gossip::{ChannelNames, Event, Input, Publish, Routing};
 use cairn_trust::identity::hash_idempotency_key;
 use cairn_types::clock::wall_ms;
 use tokio::sync::oneshot;
@@ -21,14 +21,19 @@ struct Call {
 }
 
 /// Pending publish calls. The core responds to every request, and limits the number pending.
-#[derive(Default)]
 pub(crate) struct Publishers {
     /// Keyed by the request number of the first event.
     waiting: BTreeMap<u64, Call>,
     next_request: u64,
+    /// The recipients of an event that names none.
+    names: ChannelNames,
 }
 
 impl Publishers {
+    pub(crate) fn new(names: ChannelNames) -> Publishers {
+        Publishers { waiting: BTreeMap::new(), next_request: 0, names }
+    }
+
     pub(crate) fn publish(
         &mut self,
         events: Vec<PublishEvent>,
@@ -43,7 +48,12 @@ impl Publishers {
         let publish = |(request, item): (u64, PublishEvent)| {
             let PublishEvent { topic, channel, payload, key, context, level, timeout, .. } = item;
             let idempotency = item.idempotency.as_deref().map(hash_idempotency_key);
-            let routing = Routing { channel, is_forwarded: false, may_repeat: item.may_repeat };
+            let names = match channel {
+                Some(_) => ChannelNames::ALL,
+                None => item.names.unwrap_or_else(|| self.names.clone()),
+            };
+            let routing =
+                Routing { channel, is_forwarded: false, may_repeat: item.may_repeat, names };
             let event = Event { topic, payload, key, idempotency, time_ms, routing };
             Publish {
                 request,

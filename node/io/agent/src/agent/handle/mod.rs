@@ -21,6 +21,7 @@ use cairn_control::records::kill::Kill;
 use cairn_control::rollout::{Agenda, Evidence, Query, Reading};
 use cairn_coordinator::{Coordinator, Leadership};
 use cairn_core::Privilege;
+use cairn_gossip::channel_names::ALL_CHANNELS;
 use cairn_gossip::{ChannelRecord, Cursor, Dot, EventKey, NodeId, Notice};
 use cairn_runtime::live::{Live, LiveTable};
 use cairn_store::Store;
@@ -274,13 +275,15 @@ impl AgentHandle {
     }
 
     /// Starts or resumes a named consumer, ending any existing session of that name. A subscription without
-    /// channels gets the channels that this agent serves.
+    /// channels gets the channels that this agent serves, and one with [`ALL_CHANNELS`] gets all.
     pub async fn consume(
         &self,
         mut request: cairn_core::Subscription,
     ) -> Result<Consumer, ConsumeError> {
         if request.channels.is_empty() {
             request.channels = self.channels().to_vec();
+        } else if request.channels.iter().any(|channel| channel == ALL_CHANNELS) {
+            request.channels.clear();
         }
         self.request(|reply| Request::Consume { request, reply }).await?
     }

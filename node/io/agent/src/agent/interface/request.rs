@@ -29,8 +29,10 @@ pub struct EventChannel {
 pub struct PublishEvent {
     /// The topic that consumers filter by: 1 to 128 bytes.
     pub topic: String,
-    /// Restricts delivery to the consumers of this channel. `None` delivers to all.
+    /// Restricts delivery to the consumers of this channel.
     pub channel: Option<String>,
+    /// The recipients of an event without a channel. `None` stands for this agent's default.
+    pub names: Option<cairn_gossip::ChannelNames>,
     /// Opaque bytes, at most 16 KiB.
     pub payload: Bytes,
     /// Deduplicates across origins: the first copy delivered at a node wins there.

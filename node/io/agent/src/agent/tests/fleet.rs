@@ -271,6 +271,7 @@ pub(super) fn event(topic: &str, payload: &str) -> PublishEvent {
         key: None,
         idempotency: None,
         has_fleet_key: false,
+        names: None,
         may_repeat: false,
         context: None,
         level: Level::Local,
