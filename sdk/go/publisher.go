@@ -35,7 +35,8 @@ type Event struct {
 	Topic string `json:"topic"`
 	// Payload is encoded with encoding/json, to at most 16 KiB. Pass encoded JSON as a json.RawMessage.
 	Payload any `json:"payload"`
-	// Channel limits delivery to the consumers of RULESET/NAME.
+	// Channel limits delivery to the consumers of RULESET/NAME; "*" means all. By default the event
+	// reaches those that share a channel name with the agent.
 	Channel string `json:"channel,omitempty"`
 	// Key deduplicates the event across publishers and agents. Retries need none.
 	Key *EventKey `json:"key,omitempty"`

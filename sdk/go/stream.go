@@ -36,7 +36,7 @@ type Message struct {
 	// ID is the id that the event's publisher received.
 	ID    string `json:"id"`
 	Topic string `json:"topic"`
-	// Channel is empty for an event to the whole fleet.
+	// Channel is empty unless the event was published for exactly one channel.
 	Channel string          `json:"channel"`
 	Payload json.RawMessage `json:"payload"`
 	Key     *EventKey       `json:"key"`

@@ -555,7 +555,8 @@ typedef struct cairn_event {
      */
     const char *payload;
     /**
-     * Delivers the event only to consumers of the channel `RULESET/NAME`.
+     * Delivers the event only to consumers of the channel `RULESET/NAME`, or to all with `*`. By
+     * default it reaches those that share a channel name with the agent.
      */
     const char *channel;
     /**
@@ -641,7 +642,7 @@ typedef struct cairn_message {
      */
     struct cairn_text topic;
     /**
-     * The event's channel; empty if it is for all channels.
+     * The event's channel; empty unless it was published for exactly one.
      */
     struct cairn_text channel;
     /**

@@ -25,7 +25,7 @@ export interface Event {
   readonly topic: string;
   /** Encoded with `JSON.stringify`, to at most 16 KiB. */
   readonly payload?: unknown;
-  /** Limits delivery to the consumers of `RULESET/NAME`. */
+  /** Limits delivery to the consumers of `RULESET/NAME`; `*` means all. Defaults to the agent's channel names. */
   readonly channel?: string | undefined;
   /** Deduplicates the event across publishers and agents. Retries need none. */
   readonly key?: EventKey | undefined;

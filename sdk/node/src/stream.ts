@@ -10,7 +10,7 @@ export interface Delivery {
   /** The id that its publisher received. */
   readonly id: string;
   readonly topic: string;
-  /** Undefined for an event to the whole fleet. */
+  /** Undefined unless the event was published for exactly one channel. */
   readonly channel: string | undefined;
   readonly payload: unknown;
   /** The payload's text, for integers that `JSON.parse` rounds. */

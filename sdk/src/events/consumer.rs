@@ -165,7 +165,7 @@ impl<'a> Subscription<'a> {
         Subscription { topics, ..self }
     }
 
-    /// Selects up to 64 channels. Events without a channel are always delivered.
+    /// Selects up to 64 channels, or all with `*`. They also get the events for their names, such as `prod`.
     pub fn channels(self, channels: &'a [&'a str]) -> Subscription<'a> {
         Subscription { channels, ..self }
     }

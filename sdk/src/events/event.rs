@@ -30,7 +30,8 @@ impl<'a> Event<'a> {
         Event { topic, payload, key: None, channel: None, after: None }
     }
 
-    /// Delivers the event only to consumers of the channel `RULESET/NAME`.
+    /// Delivers the event only to consumers of the channel `RULESET/NAME`, or to all with `*`. By
+    /// default it reaches those that share a channel name with the agent.
     pub fn channel(self, channel: &'a str) -> Event<'a> {
         Event { channel: Some(channel), ..self }
     }

@@ -41,7 +41,7 @@ pub struct Delivery {
     pub id: String,
     /// The topic.
     pub topic: String,
-    /// The channel; `None` if the event is for all channels.
+    /// The channel; `None` unless the event was published for exactly one.
     pub channel: Option<String>,
     /// JSON text. A payload that is not JSON arrives as a JSON string in base64url.
     pub payload: String,

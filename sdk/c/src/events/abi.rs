@@ -14,7 +14,8 @@ pub struct cairn_event {
     pub topic: *const c_char,
     /// JSON text of up to 16 KiB.
     pub payload: *const c_char,
-    /// Delivers the event only to consumers of the channel `RULESET/NAME`.
+    /// Delivers the event only to consumers of the channel `RULESET/NAME`, or to all with `*`. By
+    /// default it reaches those that share a channel name with the agent.
     pub channel: *const c_char,
     /// With `key_n`, deduplicates the event across games and agents. Up to 128 bytes.
     pub key_scope: *const c_char,
@@ -103,7 +104,7 @@ pub struct cairn_message {
     pub id: cairn_text,
     /// The event's topic.
     pub topic: cairn_text,
-    /// The event's channel; empty if it is for all channels.
+    /// The event's channel; empty unless it was published for exactly one.
     pub channel: cairn_text,
     /// The event's payload, as JSON text.
     pub payload: cairn_text,

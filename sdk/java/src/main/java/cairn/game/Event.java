@@ -31,7 +31,10 @@ public final class Event {
         this.payload = payload;
     }
 
-    /** Delivers the event only to consumers of the channel {@code RULESET/NAME}. */
+    /**
+     * Delivers the event only to consumers of the channel {@code RULESET/NAME}, or to all with {@code *}. By
+     * default it reaches those that share a channel name with the agent.
+     */
     public Event channel(String channel) {
         this.channel = channel;
         return this;
