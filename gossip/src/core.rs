@@ -4,6 +4,7 @@ mod broadcast;
 mod connections;
 mod events;
 mod grounds;
+mod handover;
 mod ingress;
 mod join;
 mod links;
@@ -32,7 +33,7 @@ use crate::types::fault::Fault;
 use crate::types::id::{Dot, Peer};
 use crate::types::member::Member;
 use crate::wire::changes::StatusUpdates;
-use crate::wire::frame::{Body, CHUNK_BYTES_MAX, Frame};
+use crate::wire::frame::{Body, CHUNK_BYTES_MAX, Frame, NO_VECTOR};
 use crate::wire::join_state::{JoinState, LogState};
 use crate::wire::tree::Kind;
 
@@ -59,7 +60,7 @@ impl Core {
                 self.check_former_members(fx.now);
             }
             Input::FormerMembers(awaited) => self.set_former_members(awaited, fx),
-            Input::ConsumerWaits => _ = self.events.marks.wanted_at.get_or_insert(fx.now),
+            Input::ConsumerWaits => self.events.marks.is_wanted = true,
             Input::Aggregator(node) => self.statuses.prefer(node, self.overlay.membership.others()),
             Input::Persisted { ticket } => match fx.pending.take_ticket(ticket) {
                 Some(Done::Journal) => self.on_log_persisted(fx),
@@ -109,6 +110,7 @@ impl Core {
                     self.statuses.send_own(member, fx);
                 }
             }
+            Input::Draining => self.start_handover(fx),
             Input::Leaving => self.leave(fx),
             Input::FlushStatuses => {
                 self.statuses.flush(&self.overlay.view.up().collect::<Vec<_>>(), fx)
@@ -235,6 +237,7 @@ impl Core {
                 }
             }
             Due::Loading => self.poll_while_loading(fx),
+            Due::Handover => self.poll_handover(fx),
             Due::Ages => self.checkpoint_ages(fx),
             Due::EpochWait => self.check_joined(fx),
             Due::FormerMembers => self.ask_former_members(fx),
@@ -295,7 +298,10 @@ impl Core {
                     self.members_changed(fx);
                 }
             }
-            Body::Leave => self.overlay.membership.on_leave(peer, fx),
+            Body::Leave => {
+                self.discount_replica(peer, fx);
+                self.overlay.membership.on_leave(peer, fx);
+            }
             Body::AwaitsMembers => self.events.freshness.defer_to(peer.node, fx.now),
             Body::Attach(request) => {
                 self.overlay.membership.on_attach(peer, request, fx.now);
@@ -496,7 +502,11 @@ impl Core {
     }
 
     fn send_digests(&mut self, to: Peer, state: LogState, fx: &mut Effects<'_>) {
-        let vector = self.vector_digest();
+        let (vector, state) = match self.sync.anti_entropy.handover() {
+            // A current peer always answers this state.
+            Some(_) => (NO_VECTOR, JoinState::CatchingUp.into()),
+            None => (self.vector_digest(), state),
+        };
         self.sync.anti_entropy.send_heartbeat(to, (self.records.content.root(), vector), state, fx);
     }
 
@@ -512,6 +522,9 @@ impl Core {
         state: LogState,
         fx: &mut Effects<'_>,
     ) {
+        if vector == NO_VECTOR {
+            self.discount_replica(peer, fx);
+        }
         let same_root = self.compare_roots(peer, root, fx);
         let same_vector = vector == self.vector_digest();
         if same_vector {

@@ -26,7 +26,7 @@ use crate::records::notice::{Epoch, Notice};
 use crate::records::status::{Down, NodeStatus};
 use crate::records::verify::{Sign, Verify};
 use crate::types::fault::Fault;
-use crate::types::id::{Dot, NodeId, Peer, Stream};
+use crate::types::id::{Dot, KnownBoots, NodeId, Peer, Stream};
 use crate::types::member::Member;
 use crate::types::time::Time;
 
@@ -405,9 +405,35 @@ impl Replica {
         own.map(|(position, _, count)| (position, count))
     }
 
+    /// Returns whether [`Input::Draining`] has been handled.
+    pub fn is_draining(&self) -> bool {
+        self.core.sync.anti_entropy.handover().is_some()
+    }
+
+    /// Returns whether a draining node may stop, because a peer that is not leaving has its events.
+    pub fn is_handed_over(&self, now: Time) -> bool {
+        self.core.is_handed_over(now)
+    }
+
+    /// Returns whether a member has told this node that it is draining or leaving. Its status may not say so yet.
+    pub fn is_leaving(&self, node: &NodeId) -> bool {
+        let member = self.core.overlay.membership.others().get(node);
+        member.is_some_and(|member| self.core.sync.anti_entropy.is_withdrawn(&member.peer))
+    }
+
     /// Returns whether this node has learned from a peer which events the fleet has, or has no peers.
     pub fn has_join_point(&self) -> bool {
         self.core.events.freshness.has_join_point()
+    }
+
+    /// Returns the other boots of this node that peers know. O(1).
+    pub fn known_boots(&self) -> KnownBoots {
+        let freshness = &self.core.events.freshness;
+        KnownBoots {
+            reported: self.core.statuses.reported_boot,
+            with_lost_events: freshness.boot_with_lost_events,
+            is_compared: freshness.is_compared,
+        }
     }
 
     /// Returns whether some of the [`Input::FormerMembers`] have not been compared, and no other controller is current.

@@ -82,6 +82,10 @@ pub(crate) const REPAIR_LEASE: Duration = Duration::from_millis(300);
 pub(crate) const PEER_IDLE_MAX: Duration = Duration::from_secs(60);
 /// Minimum interval between two heartbeats to one peer.
 pub(crate) const HEARTBEAT_INTERVAL_MIN: Duration = Duration::from_millis(100);
+/// Interval at which a draining node asks for its peers' vectors.
+pub(crate) const HANDOVER_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Time that a draining node waits for a peer to repeat a confirmation.
+pub(crate) const HANDOVER_ANSWER_WAIT: Duration = Duration::from_secs(1);
 /// Interval for checking pending publishes. The backoff after a failure is half of it.
 pub(crate) const FORWARD_TICK: Duration = Duration::from_millis(250);
 /// Failover timeout for a host that does not respond, although it is pinged at every tick.
@@ -104,8 +108,6 @@ pub(crate) const FORMER_PEERS_WAIT: Duration = Duration::from_secs(15);
 /// Interval between a restarted controller's rounds of requests to its former members, and between those to one member.
 pub(crate) const COMPARISON_ROUND_INTERVAL: Duration = Duration::from_millis(200);
 pub(crate) const COMPARISON_RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// A new consumer that waits no longer for its node's first comparison starts from that, without a gap.
-pub(crate) const PROMPT_COMPARISON: Duration = Duration::from_secs(1);
 /// Interval at which a node that is reading its log compares its records. Each answer includes a version vector.
 pub(crate) const LOADING_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Replaces [`SETTLE_TIMEOUT`] while a seed or peer is unresponsive.

@@ -119,7 +119,6 @@ impl Core {
 
     /// Handles a complete vector comparison with a peer.
     pub(super) fn vectors_compared(&mut self, peer: Peer, state: LogState, fx: &Effects<'_>) {
-        self.events.marks.compared_at.get_or_insert(fx.now);
         if self.events.freshness.has_join_point() {
             self.events.marks.drop_unwanted();
         } else if let Some(unchanged_ms) = state.unchanged_ms
@@ -137,6 +136,8 @@ impl Core {
         let ahead = || self.sync.anti_entropy.entries_ahead(&self.events.log);
         self.events.freshness.on_compared((peer, state), &self.events.log.vector, ahead, fx.now);
         self.check_former_members(fx.now);
+        let logs = self.sync.anti_entropy.known(&peer).zip(Some(&self.events.log.vector));
+        self.events.freshness.find_lost_events(self.own, logs);
     }
 
     fn is_held_by_controller(&self, now: Time) -> bool {
@@ -195,6 +196,9 @@ impl Core {
 
     /// Handles [`Due::FormerMembers`]: asks for comparisons, since few members would connect to this node soon.
     pub(super) fn ask_former_members(&mut self, fx: &mut Effects<'_>) {
+        if self.sync.anti_entropy.handover().is_some() {
+            return;
+        }
         self.check_former_members(fx.now);
         // The request says that this node is catching up, which would delay controllers that join with it.
         let is_waiting = self.events.freshness.awaits_former_members(fx.now);

@@ -7,8 +7,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cairn_merkle::Digest;
-
 use super::Core;
 use crate::Time;
 use crate::interface::effects::{Due, Effects};
@@ -17,7 +15,7 @@ use crate::interface::output::{Class, Output};
 use crate::timing::LOADING_POLL_INTERVAL;
 use crate::types::address::Address;
 use crate::types::id::{NodeId, Peer};
-use crate::wire::frame::Body;
+use crate::wire::frame::{Body, NO_VECTOR};
 use crate::wire::join_state::{JoinState, LogState};
 
 /// Number of seeds that are dialled at once. One of them may be outdated or down.
@@ -95,7 +93,7 @@ impl Core {
 
     /// Sends a heartbeat whose vector digest matches none, so that the peer never completes a comparison.
     fn send_root(&self, to: Peer, fx: &mut Effects<'_>) {
-        let (root, vector) = (self.records.content.root(), Digest([0; 32]));
+        let (root, vector) = (self.records.content.root(), NO_VECTOR);
         let state = JoinState::CatchingUp.into();
         fx.send(to, Body::Heartbeat { root, vector, state }, Class::Event);
     }

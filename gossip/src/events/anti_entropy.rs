@@ -7,13 +7,15 @@
 //! behind, each sending one [`Part`].
 
 mod peer;
+mod replicas;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_merkle::Digest;
 
 use self::peer::PeerState;
+use self::replicas::Handover;
 use crate::causality::vector::VersionVector;
 use crate::config::Config;
 use crate::events::log::Log;
@@ -36,6 +38,8 @@ pub(crate) struct AntiEntropy {
     /// The peers that repair this node in parallel, ordered by their [`Part`].
     repairers: Vec<Peer>,
     pub(crate) skip: Skip,
+    /// Set while this node is draining.
+    handover: Option<Handover>,
 }
 
 impl AntiEntropy {
@@ -178,7 +182,7 @@ impl AntiEntropy {
         self.send_vector(&targets, ours, log, reply, fx);
     }
 
-    /// Sends the local vector, regardless of the lease.
+    /// Sends the local vector, regardless of the lease. A draining node sends none, since it would confirm events.
     pub(crate) fn send_vector(
         &self,
         to: &[Peer],
@@ -187,6 +191,9 @@ impl AntiEntropy {
         reply: bool,
         fx: &mut Effects<'_>,
     ) {
+        if self.handover.is_some() {
+            return;
+        }
         let pages = pages(
             &log.incarnations.compress(&log.vector),
             fx.config.anti_entropy.summary_streams_max.max(1),
@@ -259,6 +266,7 @@ impl AntiEntropy {
             // Wait for the last page: until then the peer appears to be missing the remaining streams.
             if page.through.is_none() {
                 peer.part = part;
+                self.on_confirmation(from);
                 self.send_repair(from, log, fx);
             }
         }
@@ -274,6 +282,7 @@ impl AntiEntropy {
             peer.known = vector.clone();
             peer.prune_acked(now);
         }
+        self.on_confirmation(from);
     }
 
     /// Handles a peer's cumulative acknowledgment of `streams`.
@@ -301,9 +310,11 @@ impl AntiEntropy {
         if has_acked && (has_capacity || peer.in_flight.is_empty()) {
             self.send_repair(from, log, fx);
         }
+        self.on_confirmation(from);
     }
 
     pub(crate) fn expire(&mut self, horizon: u32) {
+        self.handover.iter_mut().for_each(|handover| handover.events.raise_horizon(horizon));
         for peer in self.peers.values_mut() {
             peer.known.raise_horizon(horizon);
             peer.prune_acked(peer.last_progress);
@@ -330,16 +341,6 @@ impl AntiEntropy {
             Some((stream.incarnation, *seq))
         };
         self.peers.get(id).and_then(newest) >= Some((dot.stream.incarnation, dot.seq))
-    }
-
-    /// Returns the nodes that are known to store this event.
-    pub(crate) fn holders(&self, dot: &Dot) -> BTreeSet<NodeId> {
-        // A vector also covers expired events, which the peer no longer stores.
-        let epoch = dot.stream.incarnation.epoch;
-        let holds = |(_, peer): &(&Peer, &PeerState)| {
-            epoch >= peer.known.horizon() && peer.known.contains(dot)
-        };
-        self.peers.iter().filter(holds).map(|(peer, _)| peer.node).collect()
     }
 
     /// Sends the next window of batches that a peer is missing.
@@ -446,6 +447,8 @@ fn missing_count(log: &Log, known: &VersionVector) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::causality::vector::STREAMS_MAX;
     use crate::types::id::Incarnation;

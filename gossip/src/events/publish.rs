@@ -336,6 +336,10 @@ impl Publisher {
             if let Some(parent) = batch.parent() {
                 self.context.advance(parent.stream, parent.seq);
             }
+            // The largest event leaves room for fewer dependencies, if its agent has many channel names.
+            let first_bytes = ready.peek().map_or(0, |(first, _)| first.event.encoded_bytes_max());
+            let room_bytes = BATCH_BYTES_MAX.saturating_sub(128 + first_bytes);
+            let context_max = context_max.min(room_bytes / CONTEXT_ENTRY_BYTES_MAX);
             // No context is ahead of the log here, so this bounds what the batch will carry.
             let deps = match has_deps {
                 true => log.vector.delta_from(&self.context).len().min(context_max),
@@ -447,6 +451,15 @@ impl Publisher {
         }
         for id in touched {
             self.try_complete(id, fx);
+        }
+    }
+
+    /// Discards the acknowledgments of `node` for the publishes that still wait.
+    pub(crate) fn revoke_acks(&mut self, node: NodeId) {
+        for request in self.requests.values_mut() {
+            if let State::Confirming(_, nodes) = &mut request.state {
+                nodes.remove(&node);
+            }
         }
     }
 

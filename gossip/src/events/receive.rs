@@ -58,6 +58,7 @@ struct PendingAck {
 pub(crate) struct Receiver {
     window: Window,
     acks: BTreeMap<(Peer, Stream), PendingAck>,
+    is_draining: bool,
     refused: BTreeSet<Stream>,
     /// State of the seeded defect [`crate::Defects::dedupe_per_connection`].
     connections: BTreeMap<Peer, BTreeSet<(Stream, u64)>>,
@@ -238,8 +239,15 @@ impl Receiver {
         false
     }
 
+    /// Drops the pending acknowledgments and all later ones, because a draining node is no replica.
+    pub(crate) fn stop_acknowledging(&mut self) {
+        self.is_draining = true;
+        self.acks.clear();
+    }
+
     fn queue_ack(&mut self, to: Peer, stream: Stream, seq: u64) {
-        if self.acks.len() < ACKS_MAX || self.acks.contains_key(&(to, stream)) {
+        let has_room = self.acks.len() < ACKS_MAX || self.acks.contains_key(&(to, stream));
+        if has_room && !self.is_draining {
             let pending = self.acks.entry((to, stream)).or_default();
             pending.requested = pending.requested.max(seq);
         }

@@ -257,6 +257,11 @@ impl ReplicationWatermark {
         self.position
     }
 
+    /// Returns whether all of this node's events in the log are replicated.
+    pub(crate) fn is_complete(&self, log: &Log) -> bool {
+        self.position.max(log.first()) >= self.own_end
+    }
+
     pub(crate) fn advance(&mut self, position: u64) {
         self.position = self.position.max(position);
     }

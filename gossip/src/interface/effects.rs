@@ -35,6 +35,8 @@ pub(crate) enum Due {
     Redial(Peer),
     /// Compare the records while the event log is being read.
     Loading,
+    /// Ask for the peers' vectors while draining.
+    Handover,
     /// Persist the ages of the epoch and the log, and evict expired events.
     Ages,
     /// The epoch or the join point is still unknown.

@@ -124,6 +124,9 @@ pub enum Input {
         /// The complete, verified content.
         bytes: Bytes,
     },
+    /// A graceful stop begins. The node no longer confirms events, and hands its log over to a peer that stays; see
+    /// [`crate::Replica::is_handed_over`].
+    Draining,
     /// The node is about to stop: it stores which of its events are replicated, and sends its last status and a
     /// [`crate::Body::Leave`] to every connected peer.
     Leaving,

@@ -183,7 +183,7 @@ pub enum Body {
     Heartbeat {
         /// Content root.
         root: Digest,
-        /// [`VersionVector::digest`].
+        /// [`VersionVector::digest`], or [`NO_VECTOR`].
         vector: Digest,
         #[serde(deserialize_with = "appended", skip_serializing_if = "is_default")]
         state: LogState,
@@ -444,6 +444,8 @@ pub enum Body {
     },
 }
 
+/// The vector digest of a node that is no replica, because it is reading its log or is draining. It matches no vector.
+pub const NO_VECTOR: Digest = Digest([0; 32]);
 /// Maximum number of incarnations in a [`Body::Gaps`], so that it fits a frame. Longer lists are split.
 pub const GAPS_MAX: usize = 512;
 /// Number of frame kinds in this release.

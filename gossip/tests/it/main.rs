@@ -6,6 +6,7 @@ mod catch_up;
 mod delegation;
 mod dial_out;
 mod golden_files;
+mod handover;
 mod history;
 mod idle;
 mod lapse;

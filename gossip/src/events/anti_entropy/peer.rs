@@ -15,6 +15,8 @@ use crate::wire::part::Part;
 pub(super) struct PeerState {
     /// Events that the peer reported as durable.
     pub(super) known: VersionVector,
+    /// Whether the peer is no replica: it is draining, has left, or is reading its log.
+    pub(super) is_withdrawn: bool,
     /// Sizes of the unacknowledged batches, keyed by their last dot.
     pub(super) in_flight: BTreeMap<(Stream, u64), u64>,
     pub(super) in_flight_bytes: u64,

@@ -6,6 +6,7 @@ mod overload;
 mod publishing;
 mod replay;
 mod sdk;
+mod shutdown;
 mod timers;
 
 use anyhow::{Result, ensure};

@@ -422,7 +422,9 @@ impl Control {
     /// Returns whether other nodes are known, and all have announced their shutdown.
     pub fn are_all_peers_leaving(&mut self, core: &Agent) -> bool {
         self.fleet.refresh(core.replica());
-        self.fleet.all().next().is_some() && self.fleet.all().all(|member| member.is_leaving())
+        let mut members = self.fleet.all().peekable();
+        members.peek().is_some()
+            && members.all(|member| member.is_leaving() || core.replica().is_leaving(&member.node))
     }
 
     /// Panics if the internal state is inconsistent.

@@ -76,6 +76,7 @@ impl EventLoop {
         let mut sleeper = Sleeper::default();
         // The time since which a slow disk has kept this loop from reading its links.
         let mut stalled_at = None;
+        let mut is_graceful = false;
         while self.fx.ended().is_none() {
             let deadlines = [
                 self.io.probes.next_poll(),
@@ -120,31 +121,45 @@ impl EventLoop {
                 Some(_) = self.fx.tasks().join_next(), if has_tasks => {}
             }
             self.end_activation_waits();
-            self.poll_drain();
+            is_graceful = self.poll_drain();
         }
-        self.stop().await
+        self.stop(is_graceful).await
     }
 
-    fn poll_drain(&mut self) {
-        let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return };
+    /// Advances a graceful shutdown, and returns whether that has ended the loop.
+    fn poll_drain(&mut self) -> bool {
+        let Some(drain) = self.drain.filter(|_| self.fx.ended().is_none()) else { return false };
+        if drain.needs_handover() && !self.core.replica().is_draining() {
+            self.input(cairn_gossip::Input::Draining);
+        }
+        let now = self.fx.now();
         let all_others_leave = || self.control.are_all_peers_leaving(&self.core);
-        if let Some(reason) = drain.finish(self.core.replica(), all_others_leave, self.fx.now()) {
-            self.io.probes.stop();
-            self.save_contacts();
-            self.io.is_leaving = true;
-            self.fx.schedule_report();
-            self.drive();
-            self.control.departure().into_iter().for_each(|input| self.input(input));
-            self.fx.stop(Ended { reason, restart: false });
-        }
+        let Some(reason) = drain.finish(self.core.replica(), all_others_leave, now) else {
+            if drain.is_announcement_due(now) && !self.io.is_leaving {
+                self.report_leaving();
+            }
+            return false;
+        };
+        self.report_leaving();
+        self.control.departure().into_iter().for_each(|input| self.input(input));
+        self.fx.stop(Ended { reason, restart: false });
+        true
     }
 
-    async fn stop(mut self) -> Ended {
+    fn report_leaving(&mut self) {
+        self.io.probes.stop();
+        self.save_contacts();
+        self.io.is_leaving = true;
+        self.fx.schedule_report();
+        self.drive();
+    }
+
+    async fn stop(mut self, is_graceful: bool) -> Ended {
         self.io.peers.finish(self.control.is_canary()).await;
         self.fx.tasks().shutdown().await;
         self.io.probes.finish().await;
         self.io.activator.finish().await;
-        self.io.disk.finish(self.io.is_leaving).await;
+        self.io.disk.finish(is_graceful).await;
         self.fx.ended().cloned().unwrap_or_default()
     }
 

@@ -1,34 +1,42 @@
-//! Graceful shutdown. An agent first replicates its own events to a peer, because a pod's disk is deleted
-//! with the pod.
+//! Graceful shutdown. An agent first hands its events over to a peer that is not leaving, because a pod's disk is
+//! deleted with the pod.
 
 use std::time::Duration;
 
 use cairn_gossip::{Replica, Time};
 use cairn_types::text::plural;
 
+/// The time after which a drain is announced in the node's status. Agents that all stop together wait for each other
+/// until they know that, and in a large fleet most of them have no link to each other.
+const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(1);
+
 /// A shutdown in progress. The agent keeps gossiping, but accepts no requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Drain {
-    deadline: Time,
-    /// The log offset after this node's last unreplicated event.
-    position: u64,
+    started_at: Time,
+    /// `None` if there is nothing to hand over, or nobody to take it.
+    timeout: Option<Duration>,
 }
 
 impl Drain {
-    /// Begins a shutdown that waits up to `timeout` for a peer to replicate this node's events.
+    /// Begins a shutdown that waits up to `timeout` for a peer to take over this node's events.
     pub(crate) fn begin(replica: &Replica, timeout: Option<Duration>, now: Time) -> Drain {
-        let last = timeout.and_then(|_| replica.unreplicated().last());
-        Drain {
-            deadline: now.plus(timeout.unwrap_or_default()),
-            position: last.map_or(0, |(position, _)| position + 1),
-        }
+        Drain { started_at: now, timeout: timeout.filter(|_| !replica.vector().is_empty()) }
+    }
+
+    pub(crate) fn needs_handover(&self) -> bool {
+        self.timeout.is_some()
     }
 
     pub(crate) fn deadline(&self) -> Time {
-        self.deadline
+        self.started_at.plus(self.timeout.unwrap_or_default())
     }
 
-    /// Returns the stop reason once the events are replicated, time is up, or all peers are leaving.
+    pub(crate) fn is_announcement_due(&self, now: Time) -> bool {
+        now.since(self.started_at) >= ANNOUNCEMENT_DELAY
+    }
+
+    /// Returns the stop reason once the events are handed over, time is up, or all peers are leaving.
     pub(crate) fn finish(
         &self,
         replica: &Replica,
@@ -36,18 +44,32 @@ impl Drain {
         now: Time,
     ) -> Option<String> {
         let reason = "shutdown requested".to_owned();
-        if replica.replicated_before() >= self.position {
+        if !self.needs_handover() || replica.is_handed_over(now) {
             return Some(reason);
         }
-        if now < self.deadline && !all_others_leave() {
+        let is_fleet_stopping = all_others_leave();
+        if now < self.deadline() && !is_fleet_stopping {
             return None;
         }
         let events: usize = replica.unreplicated().map(|(_, count)| count as usize).sum();
+        if events > 0 {
+            tracing::warn!(
+                events,
+                "stopping with events that no peer has confirmed; restart this agent with the same \
+                 state directory, or they may be lost"
+            );
+            return Some(format!(
+                "{reason}, with {} that no peer confirmed",
+                plural(events, "event")
+            ));
+        }
+        if is_fleet_stopping {
+            return Some(reason);
+        }
         tracing::warn!(
-            events,
-            "stopping with events that no peer has confirmed; restart this agent with the same \
-             state directory, or they may be lost"
+            "stopping with events that no running peer has confirmed; restart this agent with the \
+             same state directory, or they may be lost"
         );
-        Some(format!("{reason}, with {} that no peer confirmed", plural(events, "event")))
+        Some(format!("{reason}, with events that no running peer confirmed"))
     }
 }

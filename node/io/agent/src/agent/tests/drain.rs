@@ -8,8 +8,14 @@ use super::fleet::{self, Fleet, config, event};
 
 /// Waits until the only other member is in this state.
 async fn await_peer_state(agent: &AgentHandle, state: MemberState) {
+    await_peers_state(agent, 1, state).await;
+}
+
+async fn await_peers_state(agent: &AgentHandle, count: usize, state: MemberState) {
     let seen = async {
-        while agent.status().await.unwrap().members.first().map(|one| one.state) != Some(state) {
+        while agent.status().await.unwrap().members.iter().filter(|one| one.state == state).count()
+            < count
+        {
             // Member updates have no notification, so poll.
             tokio::time::sleep(std::time::Duration::from_millis(10)).await;
         }
@@ -47,6 +53,27 @@ async fn last_agent_reports_unreplicated_events() {
     last.clone().shutdown().await;
     let reason = last.wait_stopped().await.reason;
     assert_eq!(reason, "shutdown requested, with 2 events that no peer confirmed");
+}
+
+/// The fleet is larger than a view, so that some agents learn of each other's stop only from statuses.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fleet_that_stops_together_does_not_wait_for_the_timeout() {
+    const AGENTS: usize = 12;
+    let mut fleet = Fleet::start(0).await;
+    for index in 0..AGENTS {
+        let seeds = Vec::from_iter(fleet.agents.first());
+        let dir = fleet.dir.path().join(format!("node-{index}"));
+        let mut config = config(&fleet.keys, &dir, fleet.coordinator.clone(), &seeds);
+        config.limits.drain_timeout = Some(2 * fleet::TIMEOUT);
+        fleet.agents.push(super::super::start(config).await.unwrap());
+    }
+    for agent in &fleet.agents {
+        await_peers_state(agent, AGENTS - 1, MemberState::Up).await;
+    }
+    let published = fleet.agents.iter().map(|agent| agent.publish_event(event("spawn", "dragon")));
+    assert!(join_all(published).await.iter().all(Result::is_ok));
+    let stopped = join_all(fleet.agents.iter().cloned().map(AgentHandle::shutdown));
+    tokio::time::timeout(fleet::TIMEOUT, stopped).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
