@@ -1,5 +1,8 @@
-//! A timer with `missed = "fire"`, on the production scheduler and ledger. Each side of a partition has
-//! a leader, and only one of them reaches etcd.
+//! A timer on the production scheduler and ledger. Each side of a partition has a leader, and only one of them
+//! reaches etcd.
+//!
+//! With `missed = "fire"` every instant must arrive. With the default, a leader may skip one, but only if it reports
+//! that, and a later instant is due.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +13,7 @@ use cairn_gossip::{Dot, Event, EventKey, Input, Level, Publish, Replica, Routing
 use cairn_merkle::Digest;
 use cairn_timers::events::{self, Presence};
 use cairn_timers::ledger::{FiredEvent, Ledger, Progress};
-use cairn_timers::{Instant, Limits, LiveVersion, Timer, Timers, View};
+use cairn_timers::{Instant, Limits, LiveVersion, Skipped, Timer, Timers, View};
 
 use super::bugs::Bug;
 use super::coordinator::CHANNEL;
@@ -38,6 +41,7 @@ pub(super) struct FleetTimers {
 struct Leader {
     timers: Timers,
     ledger: Ledger,
+    skipped: Vec<Skipped>,
 }
 
 fn key(at_ms: i64) -> EventKey {
@@ -46,12 +50,17 @@ fn key(at_ms: i64) -> EventKey {
 }
 
 impl Leader {
-    fn new(record: Option<Progress>, replica: &Replica, limits: Limits, now_ms: i64) -> Leader {
+    fn new(
+        record: Option<Progress>,
+        replica: &Replica,
+        (missed, limits): (Missed, Limits),
+        now_ms: i64,
+    ) -> Leader {
         let timer = TimerDef {
             name: NAME.to_owned(),
             schedule: Schedule::Every { period_ms: PERIOD_MS as u64 },
             duration_ms: 0,
-            missed: Missed::Fire,
+            missed,
             jitter_ms: 0,
             except: Except::default(),
         };
@@ -59,8 +68,11 @@ impl Leader {
             (Timer::new("simulated", &timer).into_iter().collect(), START_MS as i64 + 1);
         let versions =
             vec![LiveVersion { generation: 1, digest: Digest::default(), since_ms, timers }];
-        let mut leader =
-            Leader { timers: Timers::new(limits, now_ms), ledger: Ledger::new(record, now_ms) };
+        let mut leader = Leader {
+            timers: Timers::new(limits, now_ms),
+            ledger: Ledger::new(record, now_ms),
+            skipped: Vec::new(),
+        };
         let handled_ms = leader.ledger.completed_ms();
         leader.timers.update(View {
             channel: CHANNEL.to_owned(),
@@ -104,7 +116,7 @@ impl Leader {
             }
             self.ledger.record_tombstone(replica.first_copy(&key).unwrap_or(lost.dot));
         }
-        self.timers.tick(now_ms, &mut Vec::new());
+        self.timers.tick(now_ms, &mut self.skipped);
         while let Some(at_ms) = self.timers.next().map(|instant| instant.at_ms) {
             if !self.has_fired(at_ms, replica) {
                 if let Some((claim, record)) = self.ledger.claim(at_ms).zip(etcd.take()) {
@@ -155,6 +167,9 @@ impl World {
         }
         let now_ms = START_MS as i64 + elapsed_ms;
         let late_ms_max = self.faults.epoch_length.as_millis() as i64 * 3;
+        // The seeded defects need no second policy, which would only excuse instants.
+        let is_default = self.seed % 2 == 1 && self.config.bug.is_none();
+        let missed = if is_default { Missed::default() } else { Missed::Fire };
         let mut earlier = std::mem::take(&mut self.timers.leaders);
         for side in [0, 1] {
             let is_candidate =
@@ -172,7 +187,8 @@ impl World {
                 let record = self.timers.record.filter(|_| has_etcd);
                 let record =
                     record.or(self.has(Bug::TimerCheckpointsOnDisk).then(Progress::default));
-                Leader::new(record, replica, Limits { late_ms_max, ..Limits::default() }, now_ms)
+                let limits = Limits { late_ms_max, ..Limits::default() };
+                Leader::new(record, replica, (missed, limits), now_ms)
             });
             let event = leader.step(replica, has_etcd.then_some(&mut self.timers.record), now_ms);
             #[cfg(debug_assertions)]
@@ -181,6 +197,12 @@ impl World {
                 leader.ledger.check_invariants();
             }) {
                 return self.record_panic(index, panic.as_ref());
+            }
+            for skipped in leader.skipped.drain(..).filter(|_| is_default) {
+                let superseded = skipped.first_ms..=skipped.last_ms.min(now_ms - PERIOD_MS);
+                for at_ms in superseded.step_by(PERIOD_MS as usize) {
+                    self.record(Observation::Skipped { key: key(at_ms) });
+                }
             }
             self.timers.leaders.insert(id, leader);
             if let Some(event) = event {

@@ -143,12 +143,17 @@ pub enum Schedule {
 }
 
 /// The policy for firings that were missed while there was no leader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+///
+/// A timer segment encodes it as described in [`crate::meta`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Missed {
     /// Fire late, once per missed instant.
     Fire,
     /// Skip the firing and record the skip.
     Skip,
+    /// Fire the latest missed instant if it is recent, and skip the others.
+    #[default]
+    Latest,
 }
 
 /// An inclusive range of local dates, in days since 1970-01-01.

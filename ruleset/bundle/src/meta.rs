@@ -4,8 +4,12 @@
 //! slots. The segments hold everything that is read without running code. Each is a version byte followed by
 //! postcard. Changing a parameter value affects only [`Params`], and changing a weight only [`LootTables`];
 //! code digests are unaffected.
+//!
+//! A timer's [`Missed`](crate::ir::Missed) is the varint 0 for `Fire` and 1 for `Latest`. `Skip` is 1 padded to two
+//! bytes, because release 0.11 skips at 1, and rejects a segment with any further value or field.
 
 mod extensions;
+mod missed;
 mod params;
 
 use cairn_merkle::{Digest, decode};

@@ -390,7 +390,7 @@ fn of_timer(timer: &TimerDef) -> Setting {
     schedule
         .and("duration", duration(timer.duration_ms))
         .and("jitter", duration(timer.jitter_ms))
-        .and("missed", (timer.missed == Missed::Fire).then_some("fire"))
+        .and("missed", (timer.missed != Missed::default()).then(|| super::timers::missed(timer)))
         .and("except", days.reduce(|all, days| format!("{all}\n{days}")))
         .and("until", timer.except.until_ms.map(short_instant))
 }

@@ -414,6 +414,7 @@ fn every_attribute_change_is_reported() {
         ("window = \"1m\"", "window = \"2m\"", "counter kills | window | 1m → 2m"),
         ("duration = \"2h\"", "duration = \"3h\"", "timer night | duration | 2h → 3h"),
         ("\"fire\"", "\"skip\"", "timer night | missed | fire → skip"),
+        ("  missed   = \"fire\"\n", "", "timer night | missed | fire → latest"),
         ("jitter   = \"5m\"", "jitter   = \"6m\"", "timer night | jitter | 5m → 6m"),
         (
             "\"2026-12-04\"",

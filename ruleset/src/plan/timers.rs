@@ -84,7 +84,7 @@ fn describe(
     if timer.duration_ms > 0 {
         details.push(detail("duration", duration(timer)).meaning(Sense::Period));
     }
-    if timer.missed != Missed::Skip {
+    if timer.missed != Missed::default() {
         details.push(detail("missed", missed(timer)));
     }
     if timer.jitter_ms > 0 {
@@ -104,10 +104,11 @@ fn duration(timer: &TimerDef) -> String {
     duration_text(i64::try_from(timer.duration_ms).unwrap_or(i64::MAX))
 }
 
-fn missed(timer: &TimerDef) -> String {
+pub(super) fn missed(timer: &TimerDef) -> String {
     match timer.missed {
         Missed::Fire => "fire".to_owned(),
         Missed::Skip => "skip".to_owned(),
+        Missed::Latest => "latest".to_owned(),
     }
 }
 

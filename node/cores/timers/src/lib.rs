@@ -11,8 +11,8 @@
 //!   impossible to know whether a leader fired it without writing a checkpoint.
 //! - A requested instant stays at the front of the queue until its events are durable ([`Timers::complete_next`]),
 //!   however long that takes.
-//! - Instants that passed while there was no leader are fired late or skipped, as the timer declares. Every
-//!   skip is reported as a [`Skipped`].
+//! - Instants that passed while there was no leader are fired late or skipped, as the timer declares: by
+//!   default only the latest fires. Every skip is reported as a [`Skipped`].
 //!
 //! A wrong clock affects only when instants are fired. Once it is corrected, the node rebuilds the
 //! scheduler from the checkpoint and the keys. A checkpoint in the future means that a fast clock fired
@@ -35,7 +35,7 @@ use cairn_bundle::ir::{Missed, TimerDef};
 use cairn_bundle::schedule::{Clockwork, ScheduleError};
 use cairn_merkle::Digest;
 
-use self::timing::{HOLD_MS_MAX, SKEW_MAX_MS};
+use self::timing::{CATCH_UP_MS, HOLD_MS_MAX, SKEW_MAX_MS};
 pub use self::timing::{LATE_MS_MAX, PAUSE_MS_MAX};
 
 /// Maximum number of versions tracked per channel. A late instant uses the version that was live at the time.
@@ -79,6 +79,9 @@ impl Default for Limits {
 pub struct Timer {
     pub name: String,
     missed: Missed,
+    /// Delay from which [`Missed::Latest`] skips an instant.
+    catch_up_ms: i64,
+    until_ms: i64,
     clock: Clockwork,
 }
 
@@ -89,7 +92,10 @@ impl Timer {
     /// The schedule is invalid, which the compiler rules out.
     pub fn new(ruleset: &str, def: &TimerDef) -> Result<Timer, ScheduleError> {
         let clock = Clockwork::new(ruleset, def)?;
-        Ok(Timer { name: def.name.clone(), missed: def.missed, clock })
+        let duration_ms = i64::try_from(def.duration_ms).ok().filter(|ms| *ms > 0);
+        let catch_up_ms = duration_ms.map_or(CATCH_UP_MS, |ms| ms.min(CATCH_UP_MS));
+        let until_ms = def.except.until_ms.unwrap_or(i64::MAX);
+        Ok(Timer { name: def.name.clone(), missed: def.missed, catch_up_ms, until_ms, clock })
     }
 }
 
@@ -161,7 +167,7 @@ pub struct Skipped {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SkipReason {
-    /// The instants passed without a leader, and the timer declares `skip`.
+    /// The instants passed without a leader, and the timer's `missed` does not fire them.
     Declared,
     /// More instants were missed than [`Limits`] allows to fire late.
     TooMany,
@@ -435,12 +441,11 @@ impl Channel {
             if !too_old.is_empty() {
                 skip.push((timer.clone(), SkipReason::TooOld, too_old));
             }
-            if self.skips_missed(timer) {
-                let missed = due.partition_point(|(at_ms, _)| *at_ms > led_since_ms);
-                let missed = due.split_off(missed);
-                if !missed.is_empty() {
-                    skip.push((timer.clone(), SkipReason::Declared, missed));
-                }
+            let on_time = due.partition_point(|(at_ms, _)| *at_ms > led_since_ms);
+            let late = self.late_count(timer, &due[on_time..], (led_since_ms, now_ms));
+            let missed = due.split_off(on_time + late);
+            if !missed.is_empty() {
+                skip.push((timer.clone(), SkipReason::Declared, missed));
             }
             fire.extend(due.into_iter().map(|(at_ms, version)| (at_ms, timer.clone(), version)));
         }
@@ -475,10 +480,24 @@ impl Channel {
         );
     }
 
-    /// Returns whether a timer's missed instants are skipped, according to the newest version that has it.
-    fn skips_missed(&self, timer: &str) -> bool {
+    /// Returns how many of a timer's `missed` instants, newest first, fire late. The newest version that has the timer
+    /// sets the policy.
+    fn late_count(&self, timer: &str, missed: &[Due], (led_since_ms, now_ms): (i64, i64)) -> usize {
+        let Some(&(at_ms, version)) = missed.first() else { return 0 };
+        let version = &self.versions[version];
+        let catches_up = |timer: &Timer| {
+            // The oldest tracked version also covers the time before its release, when the timer may not have existed.
+            version.since_ms <= at_ms
+                && now_ms < at_ms.saturating_add(timer.catch_up_ms).min(timer.until_ms)
+                // A later one may be waiting for a version.
+                && timer.clock.next_after(at_ms).is_none_or(|next_ms| next_ms > led_since_ms)
+        };
         let newest = self.versions.iter().find_map(|version| version.timer(timer));
-        newest.is_some_and(|timer| timer.missed == Missed::Skip)
+        match newest.map_or(Missed::Skip, |timer| timer.missed) {
+            Missed::Fire => missed.len(),
+            Missed::Latest => usize::from(version.timer(timer).is_some_and(catches_up)),
+            Missed::Skip => 0,
+        }
     }
 }
 

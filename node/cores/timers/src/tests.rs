@@ -123,6 +123,65 @@ fn instants_without_leader_fire_late_or_are_reported_as_skipped() {
     assert_eq!(seconds(&leader.drain(START + 11_000)), [11, 11]);
 }
 
+const MINUTE: i64 = 60_000;
+/// A whole hour.
+const NOON: i64 = START / (60 * MINUTE) * (60 * MINUTE);
+
+/// Returns the minutes after `NOON` of the instants that a new leader fires at once, and the number that it skips.
+fn catch_up(view: View, now_ms: i64) -> (Vec<i64>, usize) {
+    let mut leader = Leader::with(view, now_ms);
+    let fired = leader.fire(now_ms).into_iter().map(|instant| (instant.at_ms - NOON) / MINUTE);
+    (fired.collect(), leader.skipped.iter().map(|skipped| skipped.count).sum())
+}
+
+#[test]
+fn by_default_the_latest_missed_instant_fires_while_it_is_recent_and_active() {
+    let after = |period_ms: i64, duration_ms: i64, until_ms: Option<i64>, late_ms: i64| {
+        let def = TimerDef {
+            name: "raid".to_owned(),
+            schedule: Schedule::Every { period_ms: period_ms as u64 },
+            duration_ms: duration_ms as u64,
+            missed: Missed::default(),
+            jitter_ms: 0,
+            except: Except { until_ms, ..Except::default() },
+        };
+        let timers = [Timer::new("hunt", &def).unwrap()];
+        catch_up(view(&[version(1, NOON - 1, &timers)]), NOON + late_ms)
+    };
+    let (hour, fired, skipped) = (60 * MINUTE, (vec![0], 0), (vec![], 1));
+    assert_eq!(after(hour, 0, None, 12_000), fired);
+    assert_eq!(after(hour, 0, None, 15 * MINUTE - 1), fired);
+    assert_eq!(after(hour, 0, None, 15 * MINUTE), skipped);
+    assert_eq!(after(hour, hour, None, 15 * MINUTE), skipped);
+    assert_eq!(after(hour, MINUTE, None, MINUTE - 1), fired);
+    assert_eq!(after(hour, MINUTE, None, MINUTE), skipped);
+    assert_eq!(after(hour, hour, Some(NOON + MINUTE), MINUTE), skipped);
+    assert_eq!(after(MINUTE, 0, None, 100 * MINUTE + 30_000), (vec![100], 100), "no burst");
+}
+
+#[test]
+fn an_instant_from_before_the_release_is_not_missed() {
+    let timers = [timer("raid", 3_600_000, Missed::Latest)];
+    let (released, now) = (version(2, NOON + 1, &timers), NOON + MINUTE);
+    let fired = |versions: &[LiveVersion], handled_ms| {
+        catch_up(View { handled_ms, ..view(versions) }, now).0
+    };
+    for handled_ms in [None, Some(NOON - MINUTE)] {
+        assert_eq!(fired(std::slice::from_ref(&released), handled_ms), [0; 0]);
+        assert_eq!(fired(&[released.clone(), version(1, NOON - MINUTE, &[])], handled_ms), [0; 0]);
+        assert_eq!(fired(&[released.clone(), version(1, NOON - MINUTE, &timers)], handled_ms), [0]);
+    }
+}
+
+#[test]
+fn missed_instants_that_wait_for_a_version_do_not_fire_one_by_one() {
+    let (timers, now) = ([timer("one", 1_000, Missed::Latest)], START + 30_500);
+    let held = View { held_from_ms: Some(START + 1), ..view(&[version(1, START, &timers)]) };
+    let mut leader = Leader::with(held, now);
+    let fired = Vec::from_iter((0..8).flat_map(|second| leader.drain(now + second * 1_000)));
+    assert_eq!(seconds(&fired), [25, 26, 27]);
+}
+
 #[test]
 fn a_short_change_of_leader_skips_nothing_and_repeats_nothing() {
     let (timers, now) = ([timer("skip", 1_000, Missed::Skip)], START + 6_900);
@@ -167,10 +226,8 @@ fn jitter_and_exceptions_survive_failover() {
         let missing = second.timers.unhandled(CHANNEL).concat().len();
         fired.extend(second.fire(late).iter().map(|instant| instant.at_ms));
         let skipped: usize = second.skipped.iter().map(|skipped| skipped.count).sum();
-        match missed {
-            Missed::Fire => assert_eq!((fired.len() - before, skipped), (missing, 0)),
-            Missed::Skip => assert_eq!((fired.len() - before, skipped), (0, missing)),
-        }
+        let expected = if missed == Missed::Fire { (missing, 0) } else { (0, missing) };
+        assert_eq!((fired.len() - before, skipped), expected);
         // Nothing fires on the excepted day, and firing resumes after it.
         while let Some(wake) = second.wake.filter(|wake| *wake < midnight + 26 * HOUR) {
             fired.extend(second.fire(wake).iter().map(|instant| instant.at_ms));
@@ -359,7 +416,11 @@ impl Fleet {
     }
 
     fn release(&mut self) {
-        let timers = [timer("fire", 1_000, Missed::Fire), timer("skip", 1_500, Missed::Skip)];
+        let timers = [
+            timer("fire", 1_000, Missed::Fire),
+            timer("skip", 1_500, Missed::Skip),
+            timer("latest", 7_000, Missed::Latest),
+        ];
         let generation = self.versions.len() as u64 + 1;
         self.versions.insert(0, version(generation, self.now + 1, &timers));
         self.tick();
@@ -432,7 +493,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, failure_persistence: None, ..ProptestConfig::default() })]
 
     /// Under any failover and event loss, no key has two payloads, no instant of a `fire` timer is skipped,
-    /// and no instant of a `skip` timer is skipped silently.
+    /// no instant of another timer is skipped silently, and a `latest` timer skips only for a later instant.
     #[test]
     fn failover_neither_loses_instants_nor_changes_payloads(steps in steps()) {
         let mut fleet = Fleet::new();
@@ -458,12 +519,19 @@ proptest! {
             prop_assert!(fired, "{} of {} skipped", at_ms - START, fleet.now - START);
         }
         let skipped = &fleet.skipped;
+        let is_reported = |timer: &str, at_ms: i64| {
+            skipped.iter().any(|one| one.timer == timer && (one.first_ms..=one.last_ms).contains(&at_ms))
+        };
         for at_ms in instants(1_500) {
             let fired = payloads.contains_key(&("skip".to_owned(), at_ms));
-            let reported = skipped.iter().any(|one| (one.first_ms..=one.last_ms).contains(&at_ms));
-            prop_assert!(fired || reported, "{} skipped silently", at_ms - START);
+            prop_assert!(fired || is_reported("skip", at_ms), "{} skipped silently", at_ms - START);
         }
-        prop_assert!(skipped.iter().all(|one| one.timer == "skip" && one.reason == SkipReason::Declared));
+        for at_ms in instants(7_000) {
+            let is_superseded = at_ms + 7_000 <= fleet.now && is_reported("latest", at_ms);
+            let fired = payloads.contains_key(&("latest".to_owned(), at_ms));
+            prop_assert!(fired || is_superseded, "{} lost", at_ms - START);
+        }
+        prop_assert!(skipped.iter().all(|one| one.timer != "fire" && one.reason == SkipReason::Declared));
     }
 }
 

@@ -11,6 +11,8 @@ pub(crate) const REFRESH_MS: i64 = 600_000;
 pub(crate) const HOLD_MS_MAX: i64 = 10_000;
 /// The default of [`Limits::late_ms_max`](crate::Limits::late_ms_max).
 pub const LATE_MS_MAX: i64 = 3 * 24 * 3_600_000;
+/// Delay from which [`Missed::Latest`](cairn_bundle::ir::Missed::Latest) no longer fires a missed instant.
+pub(crate) const CATCH_UP_MS: i64 = 15 * 60_000;
 /// The default of [`Limits::pause_ms_max`](crate::Limits::pause_ms_max).
 pub const PAUSE_MS_MAX: i64 = 5_000;
 

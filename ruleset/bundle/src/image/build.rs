@@ -414,7 +414,11 @@ fn write(manifest: &Manifest, bundle: &DecodedBundle) -> Result<Vec<u8>, ImageEr
             zone: writer.text(zone),
             period_ms: period_ms.into(),
             duration_ms: def.duration_ms.into(),
-            missed: u16::from(def.missed == Missed::Skip).into(),
+            missed: U16::new(match def.missed {
+                Missed::Fire => 0,
+                Missed::Latest => 1,
+                Missed::Skip => 2,
+            }),
             jitter_ms: def.jitter_ms.into(),
             except_zone: writer.text(&def.except.zone),
             except_first: writer.count::<DayRange>(Section::Days).into(),

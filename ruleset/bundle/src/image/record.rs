@@ -209,7 +209,7 @@ pub(super) struct Timer {
     /// 0 for a timer with a cron expression.
     pub(super) period_ms: U64,
     pub(super) duration_ms: U64,
-    /// 0 fire, 1 skip.
+    /// 0 fire, 1 latest, 2 skip. Release 0.11 skips at any value but 0, and writes 1 for both.
     pub(super) missed: U16,
     pub(super) jitter_ms: U64,
     /// Empty when there are no exceptions.

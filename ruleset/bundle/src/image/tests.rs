@@ -57,7 +57,7 @@ pub(crate) fn segments() -> Segments {
         name: name.into(),
         schedule,
         duration_ms: 5_000,
-        missed: Missed::Skip,
+        missed: Missed::Latest,
         jitter_ms: 250,
         except: match name {
             "night" => Except {
@@ -176,6 +176,7 @@ fn segments_v4() -> Segments {
     segments.loot.tables[0].id = Some("game:rare/金币".into());
     segments.loot.tables[1].id = Some("Gems_01".into());
     segments.loot.tables[0].pities[1].or_better = 0b10;
+    segments.timers.timers[0].missed = Missed::Skip;
     segments.timers.timers[1].except.until_ms = Some(1_800_000_000_000);
     segments
 }

@@ -302,7 +302,11 @@ impl<B: AsRef<[u8]>> Image<B> {
                 period_ms => Schedule::Every { period_ms },
             },
             duration_ms: timer.duration_ms.get(),
-            missed: if timer.missed.get() == 0 { Missed::Fire } else { Missed::Skip },
+            missed: match timer.missed.get() {
+                0 => Missed::Fire,
+                1 => Missed::Latest,
+                _ => Missed::Skip,
+            },
             jitter_ms: timer.jitter_ms.get(),
             except: Except {
                 until_ms: ends.get(index).map(|end| end.get()).filter(|end| *end >= 0),

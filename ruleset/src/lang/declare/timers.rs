@@ -93,20 +93,21 @@ fn timer(
         warn_overlap(session, at, duration.unsigned_abs(), (schedule, plan), scans_left);
     }
     let missed = match block.value("missed") {
-        None => Missed::Skip,
+        None => Missed::Latest,
         Some(at) => match constant::text(session, at, "`missed`").as_deref() {
             Some("fire") => Missed::Fire,
-            Some("skip") | None => Missed::Skip,
+            Some("skip") => Missed::Skip,
+            Some("latest") | None => Missed::Latest,
             Some(other) => {
                 let other = shorten(other);
                 session.error(
                     Code::UnknownValue,
                     at,
                     format!("`missed` is \"{other}\""),
-                    "an occurrence missed during an outage is either fired late or skipped",
-                    "write \"fire\" or \"skip\"",
+                    "after an outage, the latest missed occurrence fires, or all of them, or none",
+                    "write \"latest\", \"fire\" or \"skip\"",
                 );
-                Missed::Skip
+                Missed::Latest
             }
         },
     };

@@ -362,7 +362,7 @@ impl Analysis {
             }
             ("data_table", "key") => self.columns(block.map_or("", |block| block.label), out),
             ("rule", "on_fault") => self.choices(&["skip", "fail"], out),
-            ("timer", "missed") => self.choices(&["skip", "fire"], out),
+            ("timer", "missed") => self.choices(&["latest", "skip", "fire"], out),
             ("column", "round") => self.choices(&["nearest", "down", "up"], out),
             ("column", "format") => self.choices(&["json", "raw"], out),
             ("timer", "zone") | ("column", "time_zone") => {

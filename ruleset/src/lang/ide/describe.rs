@@ -250,6 +250,7 @@ fn timer(ruleset: &str, timer: &TimerDef, now_ms: i64) -> String {
     text.push_str(match timer.missed {
         Missed::Fire => ", missed instants are fired late\n",
         Missed::Skip => ", missed instants are skipped\n",
+        Missed::Latest => ", the latest missed instant is fired late\n",
     });
     let Ok(clock) = Clockwork::new(ruleset, timer) else { return text };
     let zone = Zone::named(zone).unwrap_or(Zone::UTC);

@@ -130,7 +130,7 @@ fn completions_depend_on_context() {
         ),
         ("condition \"c\" {\n  when = trigger.zone != \"$0\n}", "meadow crypt"),
         ("rule \"r\" {\n  on_fault = \"$0\"\n}", "skip fail"),
-        ("timer \"t\" {\n  missed = \"$0\"\n}", "skip fire"),
+        ("timer \"t\" {\n  missed = \"$0\"\n}", "latest skip fire"),
         (
             "timer \"t\" {\n  every = \"1m\"\n  $0\n}",
             "cron zone duration until missed jitter except deprecated",

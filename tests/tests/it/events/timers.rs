@@ -64,24 +64,44 @@ async fn without_a_controller_the_long_lived_agent_fires_the_timers() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn instants_that_pass_during_a_pause_are_skipped() -> Result<()> {
-    const PAUSE: Duration = Duration::from_secs(8);
+async fn after_a_pause_or_a_restart_only_the_latest_missed_instant_fires() -> Result<()> {
+    const OUTAGE: Duration = Duration::from_secs(9);
+    const SKIPPING: &str = "timer \"calm\" {\n  every = \"1s\"\n  missed = \"skip\"\n}
+rule \"tock\" {\n  on = timer.calm\n  broadcast \"tock\" {}\n}\n";
     let _slot = slot::take();
-    let cluster = Cluster::with_agents(1).await?;
+    let mut cluster = Cluster::with_agents(1).await?;
     cluster.subscribe(0, "game").await?;
-    release_timer(&cluster, PROD, "").await?;
-    let first_ms = instant_ms(&cluster.receive(0, "game", |_| true).await?[0]);
+    release_timer(&cluster, PROD, SKIPPING).await?;
+    let until_now = async |cluster: &Cluster| {
+        let now_ms = cairn_types::clock::wall_ms();
+        cluster
+            .receive(0, "game", |event| event["topic"] == "tock" && instant_ms(event) > now_ms)
+            .await
+    };
+    until_now(&cluster).await?;
 
+    // The length of each outage is the test's input.
     let process = cluster.agents[0].process().context("the agent runs")?;
     signal::send(process, Signal::STOP)?;
-    // The length of the pause is the test's input.
-    tokio::time::sleep(PAUSE).await;
+    tokio::time::sleep(OUTAGE).await;
     signal::send(process, Signal::CONT)?;
+    until_now(&cluster).await?;
+    cluster.stop(0).await?;
+    tokio::time::sleep(OUTAGE).await;
+    cluster.start(0).await?;
 
-    let resumed_ms = first_ms + PAUSE.as_secs() * 1_000;
-    let events = cluster.receive(0, "game", |event| instant_ms(event) > resumed_ms).await?;
-    let instants: Vec<u64> = events.iter().map(instant_ms).collect();
-    assert!(instants.windows(2).any(|pair| pair[1] - pair[0] >= 4_000), "{instants:?}");
+    let events = until_now(&cluster).await?;
+    let [ticks, tocks] = ["tick", "tock"].map(|topic| {
+        Vec::from_iter(events.iter().filter(|event| event["topic"] == topic).map(instant_ms))
+    });
+    assert!(ticks.is_sorted_by(|a, b| a < b), "{ticks:?}");
+    let outages = Vec::from_iter(tocks.array_windows().filter(|[last, next]| next - last >= 4_000));
+    assert!(outages.len() >= 2, "{tocks:?}");
+    for [last, next] in outages {
+        // The outage may have begun between the two timers' events.
+        let late = ticks.iter().filter(|at_ms| (last + 2_000..*next).contains(*at_ms));
+        assert_eq!(Vec::from_iter(late), [&(next - 1_000)], "{ticks:?} and {tocks:?}");
+    }
     Ok(())
 }
 

@@ -56,7 +56,7 @@ pub use interface::error::{
 pub use interface::request::{
     Consumer, Delivery, EventChannel, IDEMPOTENCY_BYTES_MAX, PublishEvent, Published,
 };
-pub(crate) use interface::timer_channels::{TimerChannel, TimerChannels};
+pub(crate) use interface::timer_channels::{TimerChannel, TimerChannels, TimerKills};
 pub use read::games::Listener;
 pub use state::census_file::FILE as CENSUS_FILE;
 pub use state::fleet_file::{FLEET_FILE, NEW_FLEET_FILE};

@@ -10,7 +10,6 @@ use cairn_coordinator::Leadership;
 use cairn_gossip::{BundleRef, Directive, Dot, EventKey, Level, Replication};
 use cairn_merkle::Digest;
 use cairn_runtime::live::{EvalRequest, Live, Location};
-use cairn_sdk::Kills;
 use cairn_timers::events::{key, seed};
 use cairn_timers::ledger::Progress;
 use cairn_timers::{Instant, LiveVersion, Skipped, View};
@@ -23,7 +22,9 @@ use serde::Serialize;
 
 use super::host::{Broadcast, FireError, Host, KnownKeys, Snapshot};
 use super::versions::{Version, Versions};
-use crate::agent::{AgentHandle, PublishError, PublishEvent, TimerChannel, TimerChannels};
+use crate::agent::{
+    AgentHandle, PublishError, PublishEvent, TimerChannel, TimerChannels, TimerKills,
+};
 
 /// Timeout for an event to become durable locally.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -42,8 +43,8 @@ const _: () = {
 pub(super) struct AgentHost {
     agent: AgentHandle,
     versions: Versions,
-    /// The current kill switches, by channel. They also apply to late instants and older versions.
-    kills: Mutex<BTreeMap<String, Kills>>,
+    /// The kill switches, by channel. They also apply to late instants and older versions.
+    kills: Mutex<BTreeMap<String, TimerKills>>,
 }
 
 impl AgentHost {
@@ -78,7 +79,7 @@ impl AgentHost {
         (!versions.is_empty()).then_some(View { channel, versions, held_from_ms, handled_ms })
     }
 
-    fn kills(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, Kills>> {
+    fn kills(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, TimerKills>> {
         self.kills.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -238,8 +239,8 @@ impl Host for AgentHost {
                     instant.digest.short()
                 ));
             };
-            let kills = self.kills().get(&instant.channel).cloned().unwrap_or_default();
-            broadcasts(&live.with_kills(&kills), instant)
+            let kills = self.kills().get(&instant.channel).map(|kills| kills.since(instant.at_ms));
+            broadcasts(&live.with_kills(&kills.unwrap_or_default()), instant)
         }
         .boxed()
     }

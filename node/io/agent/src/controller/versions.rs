@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cairn_bundle::image;
+use cairn_bundle::ir::TimerDef;
+use cairn_bundle::manifest::{FragmentKind, Manifest};
+use cairn_bundle::meta::{Segment as _, Timers};
 use cairn_merkle::Digest;
 use cairn_runtime::live::Live;
 use cairn_timers::Timer;
@@ -54,7 +57,12 @@ impl Versions {
         let version = match (cached, live) {
             // Drop the interpreted copy once the version is live on this node.
             (Some(Version::Ready { timers, .. }), Some(live)) => Version::Ready { live, timers },
-            (_, Some(live)) => ready(live),
+            (_, Some(live)) => {
+                let (agent, digest) = (self.agent.clone(), *digest);
+                let stored = tokio::task::spawn_blocking(move || stored_timers(&agent, &digest));
+                let timers = stored.await.ok().flatten().unwrap_or_else(|| live.timers());
+                ready(timers, live)
+            }
             (Some(cached), None) => return cached,
             (None, None) => {
                 let (agent, digest) = (self.agent.clone(), *digest);
@@ -77,8 +85,8 @@ impl Versions {
     }
 }
 
-fn ready(live: Arc<Live>) -> Version {
-    let parsed = live.timers().into_iter().map(|def| {
+fn ready(timers: Vec<TimerDef>, live: Arc<Live>) -> Version {
+    let parsed = timers.into_iter().map(|def| {
         Timer::new(live.ruleset(), &def).inspect_err(|error| {
             // The compiler rejects invalid timers, but a bundle from another tool may contain one.
             tracing::error!(timer = def.name, %error, "cannot schedule timer; skipped");
@@ -88,13 +96,24 @@ fn ready(live: Arc<Live>) -> Version {
     Version::Ready { live, timers }
 }
 
+fn manifest(agent: &AgentHandle, digest: &Digest) -> Option<Manifest> {
+    let envelope = agent.store().envelope(digest).ok()??;
+    // The key list that trusts the bundle's signer may not have arrived yet.
+    agent.verifier().open_envelope(digest, &envelope).ok()
+}
+
+/// Reads a version's timers from its bundle. Release 0.11 may have built its image, which then lacks `missed = "skip"`.
+fn stored_timers(agent: &AgentHandle, digest: &Digest) -> Option<Vec<TimerDef>> {
+    let manifest = manifest(agent, digest)?;
+    let entry = manifest.fragments.iter().find(|entry| entry.kind == FragmentKind::Timers)?;
+    let bytes = agent.store().fragment(&entry.digest).ok()??;
+    Timers::decode(&bytes).ok().map(|segment| segment.timers)
+}
+
 /// Loads a version from its stored bundle.
 fn load(agent: &AgentHandle, digest: &Digest) -> Version {
     let store = agent.store();
-    let Ok(Some(envelope)) = store.envelope(digest) else { return Version::Pending };
-    // The key list that trusts the bundle's signer may not have arrived yet.
-    let opened = agent.verifier().open_envelope(digest, &envelope);
-    let Ok(manifest) = opened else { return Version::Pending };
+    let Some(manifest) = manifest(agent, digest) else { return Version::Pending };
     let mut blobs = BTreeMap::new();
     for entry in &manifest.fragments {
         let Ok(Some(bytes)) = store.fragment(&entry.digest) else { return Version::Pending };
@@ -103,7 +122,7 @@ fn load(agent: &AgentHandle, digest: &Digest) -> Version {
     let image = image::build(&manifest, &|digest| blobs.get(digest).cloned());
     let image = image.map_err(|error| with_sources(&error));
     match image.and_then(|image| Live::interpreted(image, &manifest.version, *digest)) {
-        Ok(live) => ready(Arc::new(live)),
+        Ok(live) => ready(live.timers(), Arc::new(live)),
         Err(reason) => {
             tracing::warn!(
                 %digest,

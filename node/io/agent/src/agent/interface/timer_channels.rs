@@ -19,9 +19,40 @@ pub(crate) struct TimerChannel {
     pub(crate) channel: String,
     /// The recent directives, which give each version and the time it took effect.
     pub(crate) record: ChannelRecord,
-    pub(crate) kills: Kills,
+    pub(crate) kills: TimerKills,
     /// The checkpoint, in milliseconds since the Unix epoch: a leader has handled every instant up to it.
     pub(crate) handled_ms: Option<i64>,
+}
+
+/// A channel's kill switches, as they apply to instants that fire late.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TimerKills {
+    disabled: Vec<String>,
+    /// The names that were enabled again, with the time of that.
+    lifted: Vec<(String, u64)>,
+}
+
+impl TimerKills {
+    fn new(
+        kills: &cairn_control::records::kill::Kills,
+        channel: &str,
+        now_ms: Option<u64>,
+    ) -> TimerKills {
+        // An operator's fast clock must not prolong a kill.
+        let lifted = kills.lifted(channel).filter(|unkill| Some(unkill.time_ms) <= now_ms);
+        TimerKills {
+            // Timers evaluate several versions, so the rules of killed fragments are always named.
+            disabled: kills.disabled(channel).names(|_, _| false),
+            lifted: lifted.map(|unkill| (unkill.rule.clone(), unkill.time_ms)).collect(),
+        }
+    }
+
+    /// Returns the names that are disabled now, or were after an instant. A new leader would otherwise take the
+    /// instants that a kill has suppressed for missed ones.
+    pub(crate) fn since(&self, instant_ms: i64) -> Kills {
+        let later = self.lifted.iter().filter(|(_, at_ms)| instant_ms < at_ms.cast_signed());
+        Kills::new(self.disabled.iter().chain(later.map(|(name, _)| name)).cloned())
+    }
 }
 
 impl TimerChannels {
@@ -36,8 +67,7 @@ impl TimerChannels {
             Some(TimerChannel {
                 channel: channel.to_owned(),
                 record: replica.channel(channel)?.clone(),
-                // Timers evaluate several versions, so the rules of killed fragments are always named.
-                kills: Kills::new(kills.disabled(channel).names(|_, _| false)),
+                kills: TimerKills::new(kills, channel, now_ms),
                 handled_ms: handled_ms(replica, channel),
             })
         };

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cairn_bundle::key::SecretKey;
 use cairn_bundle::limits::DIALECT;
+use cairn_control::records::kill::Kill;
 use cairn_gossip::rollout::FULL_SHARE;
 use cairn_gossip::{Directive, Gates, Rollout, Step};
 use cairn_ruleset::lang::Source;
@@ -76,6 +77,30 @@ async fn tick_after(session: &mut Consumer, seen: &mut BTreeSet<u64>, after_ms: 
             return tick;
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_leader_does_not_fire_the_instants_of_a_lifted_kill() {
+    let fleet = Fleet::start(1).await;
+    let agent = fleet.agents[0].clone();
+    let mut session = consumer(&agent, "game").await;
+    release(&fleet, &agent, &bundle(&fleet, "1.0.0", 1), None).await;
+    let switch = async |counter, off| {
+        let (channel, rule) = (CHANNEL.to_owned(), "tick".to_owned());
+        let kill = Kill { channel, rule, counter, off, time_ms: wall_ms(), ..Kill::default() };
+        let signed = cairn_trust::kill::sign(&kill, &fleet.keys.operator).unwrap();
+        agent.kill(signed).await.unwrap().time_ms
+    };
+    switch(1, true).await;
+    // The length of the kill is the test's input: it covers an instant.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    let lifted_ms = switch(2, false).await;
+
+    let leader_task = controller::spawn(agent.clone());
+    let first = tick_after(&mut session, &mut BTreeSet::new(), 0).await;
+    assert!(first.instant_ms >= lifted_ms, "{first:?} precedes the unkill at {lifted_ms}");
+    drop(leader_task);
+    fleet.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
