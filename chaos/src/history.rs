@@ -76,6 +76,9 @@ pub enum Observation {
     Due { key: EventKey, topic: String },
     /// A late timer firing was skipped, as the timer's declaration specifies.
     Skipped { key: EventKey },
+    /// A new consumer made its first request to a node's process. Its first session must not start after a later event,
+    /// unless a [`Observation::Gap`] comes first.
+    Subscribed { consumer: ConsumerIndex },
     /// A session started.
     SessionOpened {
         consumer: ConsumerIndex,

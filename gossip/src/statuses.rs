@@ -3,8 +3,8 @@
 //! Statuses are ephemeral: they are outside the content root and never stored. Changes are aggregated on
 //! their way to one node, which broadcasts them in batches. Peers detect lost updates by comparing checksums
 //! periodically and on each new connection. Records are unsigned, so a relayed status is trusted as much as
-//! the link. They only determine when a staged rollout advances or rolls back, and there a missing node
-//! counts only if this node knew it as a member.
+//! the link. They determine when a staged rollout advances or rolls back, and there a missing node counts
+//! only if this node knew it as a member. Their boot numbers also tell a node that its disk was restored.
 
 mod backup;
 mod compare;
@@ -45,6 +45,8 @@ pub(crate) struct Statuses {
     own: NodeStatus,
     /// The highest status version that a peer has attributed to this node.
     highest_claim: (u64, u64),
+    /// See [`KnownBoots::reported`](crate::id::KnownBoots::reported).
+    pub(crate) reported_boot: Option<u64>,
     refuted_at: Option<Time>,
     pub(crate) table: Table,
     /// Nodes with an update to forward, each with the peer that sent it.
@@ -89,6 +91,7 @@ impl Statuses {
         Statuses {
             own,
             highest_claim,
+            reported_boot: None,
             refuted_at: None,
             table: Table::new(),
             pending: BTreeMap::new(),
@@ -160,6 +163,21 @@ impl Statuses {
         }
     }
 
+    /// Tells a newly connected peer which other boot of it is known here, before its new status replaces that.
+    pub(crate) fn send_other_boot(&self, to: Peer, fx: &mut Effects<'_>) {
+        if let Some(known) = self.table.get(&to.node).filter(|known| known.boot != to.boot) {
+            let status = NodeStatus { bytes: Bytes::new(), ..*known };
+            // The class of heartbeats and events, which must not overtake it.
+            fx.send(to, Body::Missing(vec![Missing { down_ms: 0, status }]), Class::Event);
+        }
+    }
+
+    fn note_own_boot(&mut self, status: &NodeStatus) {
+        if status.node == self.own_peer.node && status.boot != self.own_peer.boot {
+            self.reported_boot = self.reported_boot.max(Some(status.boot));
+        }
+    }
+
     /// Merges a peer's list of down nodes. Local observations take precedence.
     pub(crate) fn on_down_nodes(
         &mut self,
@@ -172,6 +190,7 @@ impl Statuses {
             return fx.fault(peer, fault);
         }
         for Missing { down_ms, status } in records {
+            self.note_own_boot(&status);
             let (node, downtime) = (status.node, Duration::from_millis(down_ms));
             let is_down =
                 node != self.own.node && !alive.contains_key(&node) && downtime < DOWN_RETENTION;
@@ -212,6 +231,7 @@ impl Statuses {
     ) {
         for status in records {
             if status.node == self.own.node {
+                self.note_own_boot(&status);
                 if self.refute(&status, fx.now) {
                     // Send the full record, because peers have no common delta base.
                     self.bases.remove(&self.own.node);

@@ -2,7 +2,8 @@
 //!
 //! Checked at the end, after the fleet has had time to converge. A consumer must receive every event on
 //! its topics outside the cursor of its first session, and every timer that came due since; a copy with
-//! the same key counts. An unacknowledged event may be lost with its host.
+//! the same key counts. An unacknowledged event may be lost with its host. Without a gap, that first cursor
+//! covers no event that was written after the consumer's first request.
 //!
 //! Only the events that share a channel name with a consumer count for it: no other may reach it, or stand in for one
 //! with the same key.
@@ -65,6 +66,8 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut due: BTreeMap<&EventKey, (usize, &str)> = BTreeMap::new();
     let mut written: BTreeMap<Dot, (&str, Option<&EventKey>)> = BTreeMap::new();
     let mut names = Names::default();
+    // The events that have been written since each waiting consumer's first request.
+    let mut awaited: BTreeMap<ConsumerIndex, Vec<Dot>> = BTreeMap::new();
     let destroyed = history.destroyed();
     for (index, entry) in history.entries().iter().enumerate() {
         match &entry.observation {
@@ -77,7 +80,15 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             Observation::Published { dot, topic, key, .. } => {
                 events.insert(*dot, (topic, key.as_ref(), ACCEPTED));
             }
+            Observation::Subscribed { consumer } => _ = awaited.insert(*consumer, Vec::new()),
             Observation::SessionOpened { consumer, from, topics, .. } => {
+                let mut later = awaited.remove(consumer).into_iter().flatten();
+                if let Some(dot) = later.find(|dot| from.iter().any(|from| from.contains(dot))) {
+                    let message = format!(
+                        "consumer {consumer} skips {dot} without a gap, although it had subscribed"
+                    );
+                    found.push(Violation { invariant: "I2", at: entry.at, message });
+                }
                 consumers.entry(*consumer).or_insert_with(|| Subscriber {
                     since: index,
                     from: from.as_ref(),
@@ -97,9 +108,11 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             }
             Observation::Written { dot, topic, key, names: addressed } => {
                 written.insert(*dot, (topic, key.as_ref()));
+                awaited.values_mut().for_each(|later| later.push(*dot));
                 names.events.insert(*dot, addressed);
             }
             Observation::Gap { consumer, skipped, count } => {
+                awaited.remove(consumer);
                 let Some(state) = consumers.get_mut(consumer) else { continue };
                 let mut since = skipped
                     .iter()

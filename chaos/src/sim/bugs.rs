@@ -42,6 +42,8 @@ pub enum Bug {
     NoEras,
     ForwardUnordered,
     TrustJoiningPeers,
+    CopyIsServed,
+    FirstGapIsDropped,
     /// Not in [`BUGS`]: only [`overload`](super::control::overload()) has the slow nodes that reveal it.
     IgnoreLocalHealth,
     /// Not in [`BUGS`]: only the control simulation has the gates that reveal it.
@@ -100,7 +102,7 @@ impl SeededDefect {
 }
 
 /// All seeded defects. Those marked `real` once existed in a release or on the main branch.
-pub const BUGS: [SeededDefect; 36] = [
+pub const BUGS: [SeededDefect; 38] = [
     defect(
         Bug::DedupePerConnection,
         "dedupe_per_connection",
@@ -344,6 +346,20 @@ pub const BUGS: [SeededDefect; 36] = [
         2,
     )
     .in_disasters(),
+    defect(
+        Bug::CopyIsServed,
+        "copy_is_served",
+        "real: a host that is restored from a backup repeats acknowledged events",
+        &["I1"],
+        0,
+    ),
+    defect(
+        Bug::FirstGapIsDropped,
+        "first_gap_is_dropped",
+        "real: a new consumer at a starting node skips events without a gap",
+        &["I2"],
+        0,
+    ),
 ];
 
 impl Bug {

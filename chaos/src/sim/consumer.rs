@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_core::{ConsumerError, Gap, Input, Instance, Privilege, SessionId, Subscription};
 use cairn_gossip::{Cursor, VersionVector};
 
+use super::bugs::Bug;
 use super::coordinator::CHANNEL;
 use super::publisher::REGIONS;
 use super::rng::Rng;
@@ -36,6 +37,8 @@ pub(crate) struct Consumer {
     polls: bool,
     /// Whether this session has had no delivery.
     is_empty: bool,
+    /// The node and its boot that got the last request before the first session.
+    asked: Option<(usize, u32)>,
 }
 
 impl Consumer {
@@ -73,15 +76,17 @@ pub(crate) struct PendingAck {
 const OPEN_TIMEOUT: Duration = Duration::from_secs(12);
 /// Duration of a long poll; shorter than any timeout in a node.
 const POLL: Duration = Duration::from_secs(3);
+/// Maximum number of consumers, beyond one for each node, up to which restarts add new ones.
+const ROAMING_MAX: usize = 4;
 /// The request id of an ack that a reader's token sends for a game's consumer.
 const READERS_ACK: u64 = u64::MAX;
 
 impl World {
     pub(super) fn add_consumers(&mut self) {
         let nodes = self.nodes.len();
-        // A replaced host loses the cursors that it stores.
+        // A replaced host loses the cursors that it stores. One with backups is never replaced.
         let node_cursors = match (self.faults.loses_disks, self.config.is_elastic) {
-            (true, _) => 0,
+            (true, _) => usize::from(self.has_backups()),
             (_, true) => self.faults.stable_nodes,
             _ => nodes,
         };
@@ -135,6 +140,7 @@ impl World {
             wake_id: 0,
             polls: false,
             is_empty: true,
+            asked: None,
         });
         let first = Duration::from_millis(self.rng.between(100, 3_000));
         self.wake_consumer_in(index, first);
@@ -145,6 +151,18 @@ impl World {
     pub(super) fn add_successor(&mut self, node: usize, within: Option<VersionVector>) {
         self.record(Observation::SuccessorAdded { consumer: self.consumers.len() as u32, within });
         self.add_consumer(CursorMode::WithEffect, node, Vec::new()).is_pinned = true;
+    }
+
+    /// Adds a game that subscribes as its node restarts, while another node publishes.
+    pub(super) fn add_newcomer(&mut self, node: usize) {
+        let (index, count) = (self.consumers.len(), self.nodes.len());
+        let has_room = (count..count + ROAMING_MAX).contains(&index) && !self.config.is_elastic;
+        if has_room && self.nodes[node].boot > 1 && !self.faults.loses_disks && !self.faults_ended {
+            self.add_consumer(CursorMode::WithEffect, node, Vec::new()).is_pinned = true;
+            self.wake_consumer_in(index, Duration::ZERO);
+            let delay = self.rng.duration((Duration::ZERO, self.faults.latency.1));
+            self.wake_publisher_in((node + 1) % count, delay);
+        }
     }
 
     pub(super) fn send_consumer_to(&mut self, node: usize) {
@@ -197,10 +215,14 @@ impl World {
             self.consumers[index].node = node;
         }
         let node = self.consumers[index].node;
-        if !self.nodes[node].is_up() {
+        if !self.nodes[node].is_up() || self.delays_game(index) {
             let delay = self.rng.around(Duration::from_millis(500));
             self.wake_consumer_in(index, delay);
             return;
+        }
+        let (consumer, asked) = (&mut self.consumers[index], (node, self.nodes[node].boot));
+        if consumer.cursor.is_none() && consumer.asked.replace(asked) != Some(asked) {
+            self.record(Observation::Subscribed { consumer: index as u32 });
         }
         let session = self.next_request_id();
         let consumer = &mut self.consumers[index];
@@ -296,6 +318,10 @@ impl World {
         for other in self.nodes.iter().filter_map(|other| other.seen(&cursor)) {
             other.iter().for_each(|(stream, seq)| seen.advance(*stream, *seq));
         }
+        let is_restored = self.backups.explains_gap(index, gap);
+        if is_restored {
+            skipped = Vec::from_iter(seen.missing_from(&consumer.processed).iter().flat_map(dots));
+        }
         if consumer.cursor_mode == CursorMode::WithEffect {
             seen.join(&consumer.processed);
         }
@@ -310,9 +336,14 @@ impl World {
             from: is_first.then(|| consumer.processed.clone()),
             topics: consumer.topics.clone(),
         };
+        if is_first && gap.is_some() && !self.has(Bug::FirstGapIsDropped) {
+            let (consumer, skipped) = (index as u32, Vec::new());
+            self.record(Observation::Gap { consumer, skipped, count: None });
+        }
         self.record(observation);
-        // Without disasters, a gap never justifies a missing event.
-        if let Some(Gap { events }) = gap.filter(|_| self.config.has_disasters && !is_first) {
+        // Without a disaster or a restore, a gap never justifies a missing event.
+        let is_justified = (self.config.has_disasters || is_restored) && !is_first;
+        if let Some(Gap { events }) = gap.filter(|_| is_justified) {
             self.record(Observation::Gap { consumer: index as u32, skipped, count: events });
         }
     }
@@ -325,6 +356,9 @@ impl World {
         if self.consumers[index].session == Some(session) {
             self.record(Observation::SessionFailed { consumer: index as u32 });
             self.lose_session(index);
+        }
+        if *reason == ConsumerError::CursorHeld {
+            self.declare_restore();
         }
     }
 
@@ -399,6 +433,7 @@ impl World {
         };
         // A consumer that presents its own cursor has a stronger guarantee than acks provide.
         if is_stored && self.consumers[sent.consumer].cursor_mode == CursorMode::ByNode {
+            self.backups.on_acked(sent.consumer, &sent.cursor);
             self.record(Observation::Acked {
                 consumer: sent.consumer as u32,
                 node: self.nodes[node].host,

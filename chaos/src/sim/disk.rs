@@ -8,7 +8,7 @@ use std::num::NonZeroU16;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_core::{ActivationRecord, Owner, Privilege, Ticket};
+use cairn_core::{ActivationRecord, Directory, Lineage, Owner, Privilege, Ticket};
 use cairn_gossip::{
     BatchHeader, BundleHead, ChannelRecord, Cursor, Dropped, DroppedKeys, Evicted, FetchedKeys,
     FleetId, NodeId, Notice, Paged, Paging, SignedBatch, StoredBundle, Stream, VersionVector, id,
@@ -74,7 +74,12 @@ pub(crate) struct Disk {
     pub(crate) drops_writes: bool,
     /// Whether a process on this disk has had a peer, which the agent records in a file.
     pub(crate) had_peers: bool,
-    start_count: u32,
+    pub(crate) start_count: u32,
+    pub(crate) lineage: Option<Lineage>,
+    /// Whether the stamp shows a file-level copy.
+    pub(crate) is_copy: bool,
+    /// Whether the last process stopped gracefully.
+    pub(crate) is_stopped: bool,
     /// Headers are cached, because parsing them at every start would dominate a simulated month.
     log: VecDeque<(SignedBatch, BatchHeader)>,
     log_first: u64,
@@ -255,6 +260,10 @@ impl Disk {
             Change::Agent(cairn_core::Write::Cursor { name, cursor }) => {
                 self.cursors.insert(name, cursor);
             }
+            Change::Agent(cairn_core::Write::ResetCursor { name }) => {
+                self.cursors.remove(&name);
+                self.idle.insert(name, cairn_core::RESET_IDLE);
+            }
             Change::Agent(cairn_core::Write::Idle { name, idle }) => {
                 self.idle.insert(name, idle);
             }
@@ -359,7 +368,13 @@ impl Disk {
             bundles: bundles.collect(),
             blobs: self.blobs.iter().map(|(digest, bytes)| (*digest, bytes.len() as u32)).collect(),
         };
+        let is_stopped = std::mem::take(&mut self.is_stopped);
+        let directory =
+            if self.is_copy { Directory::Copy { is_stopped } } else { Directory::Original };
+        let lineage = Lineage::begin(self.lineage.take(), replica.boot, directory);
+        self.lineage = Some(lineage.clone());
         cairn_core::Recovered {
+            lineage,
             replica,
             cursors: self.cursors.clone(),
             idle: self.idle.clone(),

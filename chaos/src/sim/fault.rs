@@ -36,6 +36,13 @@ impl World {
             Fault::Crash if self.config.is_elastic => self.crash_controller(rng),
             Fault::Replace if self.config.is_elastic => self.replace_sidecar(rng),
             Fault::Crash => self.crash_some(victim, rng),
+            Fault::Snapshot if self.has_backups() && rng.percent(50) => self.back_up_or_move(rng),
+            Fault::Rewind if self.is_backed_up(victim) || self.has_backups() && rng.percent(50) => {
+                self.restore_host(rng)
+            }
+            // Its consumer would lose its cursor. A clone that starts first would pass for a later run.
+            Fault::Replace | Fault::Snapshot | Fault::Clone if self.is_backed_up(victim) => false,
+            Fault::Clone if self.is_backed_up(other) => false,
             Fault::Replace => self.replace(victim),
             Fault::Snapshot => self.take_snapshot(victim),
             Fault::Rewind => self.rewind(victim),

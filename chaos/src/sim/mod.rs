@@ -31,6 +31,7 @@ mod observer;
 mod publisher;
 mod queue;
 mod regions;
+mod restore;
 mod rng;
 mod schedule;
 mod settle;

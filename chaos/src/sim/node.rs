@@ -320,8 +320,8 @@ impl World {
             self.record(Observation::KillApplied { node: host, rule, order, off });
         }
         self.handle_gossip(index, cairn_gossip::Input::Start);
-        if self.config.has_disasters {
-            // A status tells peers whether the node is ephemeral.
+        if self.config.has_disasters || self.has_backups() {
+            // A status tells peers the node's boot, and whether it is ephemeral.
             self.handle_gossip(index, cairn_gossip::Input::SetStatus(vec![0].into()));
         }
         self.restore_epoch(index);
@@ -329,6 +329,7 @@ impl World {
         // Publish soon, because an incarnation without events leaves no state to test.
         let delay = self.rng.around(Duration::from_secs(5));
         self.wake_publisher_in(index, delay);
+        self.add_newcomer(index);
     }
 
     /// Crashes a node and schedules its restart.

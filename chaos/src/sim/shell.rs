@@ -115,6 +115,10 @@ impl World {
                 let changes = writes.into_iter().map(Change::Agent).collect();
                 self.submit(index, Requester::Agent(ticket), changes);
             }
+            Output::SaveLineage(lineage) => {
+                let disk = &mut self.nodes[index].disk;
+                (disk.lineage, disk.is_copy) = (Some(lineage), false);
+            }
             Output::Opened { session, cursor, gap } => {
                 self.on_session_opened(index, session, cursor, gap)
             }

@@ -185,6 +185,7 @@ pub(super) struct World {
     pub(super) consumers: Vec<Consumer>,
     pub(super) coordinator: Coordinator,
     pub(super) timers: FleetTimers,
+    pub(super) backups: super::restore::Backups,
     pub(super) faults_ended: bool,
     pub(super) done: bool,
     /// Time of the last delivery or successful publish.
@@ -276,6 +277,7 @@ impl World {
             consumers: Vec::new(),
             coordinator: Coordinator::default(),
             timers: FleetTimers::default(),
+            backups: Default::default(),
             faults_ended: false,
             done: false,
             last_progress: Time::ZERO,

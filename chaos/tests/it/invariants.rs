@@ -191,6 +191,24 @@ fn i2_detects_events_and_keys_that_cross_channel_names() {
 }
 
 #[test]
+fn i2_detects_an_event_that_a_waiting_consumer_skips_without_a_gap() {
+    let (a, subscribed) = (dot(1, 1), Observation::Subscribed { consumer: 0 });
+    let written = Observation::Written {
+        dot: a,
+        topic: "t".to_owned(),
+        key: None,
+        names: Default::default(),
+    };
+    let gap = Observation::Gap { consumer: 0, skipped: Vec::new(), count: None };
+    let skips = |before: &[&Observation]| {
+        violations(before.iter().copied().cloned().chain([opened(1, ByNode, &[a])]).collect())
+    };
+    assert_eq!(skips(&[&subscribed, &written]), ["I2"]);
+    assert_eq!(skips(&[&written, &subscribed]), [""; 0]);
+    assert_eq!(skips(&[&subscribed, &written, &gap]), [""; 0]);
+}
+
+#[test]
 fn i2_detects_undelivered_timer_firings() {
     let due = |n| {
         let key = EventKey { scope: "s".to_owned(), n };

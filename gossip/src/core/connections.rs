@@ -81,6 +81,7 @@ impl Core {
         self.sync.anti_entropy.connected(peer, fx.now);
         self.sync.anti_entropy.send_limits(peer, fx);
         self.send_initial_notices(peer, fx);
+        self.statuses.send_other_boot(peer, fx);
         if compares {
             self.send_heartbeat(peer, fx);
             self.statuses.on_connected(peer, fx);

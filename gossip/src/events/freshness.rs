@@ -76,6 +76,9 @@ pub(crate) struct Freshness {
     /// The controllers that have reported such a wait to this joining node, and its limit.
     waiting_controllers: BTreeSet<NodeId>,
     controllers_only_until: Time,
+    /// See [`KnownBoots`](crate::id::KnownBoots).
+    pub(crate) boot_with_lost_events: Option<u64>,
+    pub(crate) is_compared: bool,
 }
 
 impl Default for Freshness {
@@ -94,6 +97,8 @@ impl Default for Freshness {
             own_wait_until: None,
             waiting_controllers: BTreeSet::new(),
             controllers_only_until: Time::ZERO,
+            boot_with_lost_events: None,
+            is_compared: false,
         }
     }
 }
@@ -265,6 +270,21 @@ impl Freshness {
             }
             (Phase::Joining { idle_since, .. }, JoinState::CatchingUp) => *idle_since = Some(now),
         }
+    }
+
+    /// Ends a comparison of a peer's log with the local one. A node stores its events before it sends them, so only
+    /// a restored or damaged disk lacks any of its own.
+    pub(crate) fn find_lost_events(
+        &mut self,
+        own: Peer,
+        logs: Option<(&VersionVector, &VersionVector)>,
+    ) {
+        let Some((theirs, local)) = logs else { return };
+        let lost = theirs.by_origin(own.node).filter(|(stream, seq)| local.get(stream) < **seq);
+        let boots = lost.map(|(stream, _)| stream.incarnation.boot);
+        let latest = boots.filter(|boot| *boot != own.boot).max();
+        self.boot_with_lost_events = self.boot_with_lost_events.max(latest);
+        self.is_compared |= self.has_join_point();
     }
 
     /// Returns whether a joining node can no longer expect a current peer.

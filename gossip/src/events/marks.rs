@@ -2,7 +2,7 @@
 //!
 //! The join point skips everything that was published during the wait. That is a gap, unless every skipped event is
 //! known to be older than the consumer's first request: this node had it then, or a peer's vector has it and has not
-//! advanced since. A wait of up to [`PROMPT_COMPARISON`] counts as part of the request.
+//! advanced since.
 //!
 //! A restarted controller's wait for its hosts is too long to skip. An earlier vector would not do: a peer's may lack the
 //! backlog of a site that is still away, which the consumer would then get as if it were new. But every node knows its own
@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 use crate::Time;
 use crate::causality::vector::VersionVector;
-use crate::timing::PROMPT_COMPARISON;
 use crate::types::id::{NodeId, Peer, Stream};
 
 /// Maximum number of members that are asked for a comparison, because each may need a handshake. If others publish
@@ -29,16 +28,12 @@ pub struct FirstRequest {
     pub at: Time,
     /// The [`Replica::fleet_vector`](crate::Replica::fleet_vector) at that time. While the log is read, that is its end.
     pub vector: Arc<VersionVector>,
-    /// Whether it came while the log was being read. No comparison is prompt for such a request.
-    pub awaited_log: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Marks {
-    /// The time at which a consumer first had to wait.
-    pub(crate) wanted_at: Option<Time>,
-    /// The time of the first comparison with any peer.
-    pub(crate) compared_at: Option<Time>,
+    /// Whether a consumer has had to wait.
+    pub(crate) is_wanted: bool,
     /// The fleet's events as of the first comparison during the wait.
     first_view: Option<VersionVector>,
     /// The nodes that have shown their own position, and those positions.
@@ -74,13 +69,13 @@ impl Marks {
 
     /// Frees the peers' vectors if no consumer has waited for the join point.
     pub(crate) fn drop_unwanted(&mut self) {
-        if self.wanted_at.is_none() {
+        if !self.is_wanted {
             self.unchanged = Vec::new();
         }
     }
 
     pub(crate) fn may_ask(&self) -> bool {
-        self.wanted_at.is_some() && self.first_view.is_some() && self.asked.len() < ASKED_MAX
+        self.is_wanted && self.first_view.is_some() && self.asked.len() < ASKED_MAX
     }
 
     /// Returns the `members` to ask now. Those that are known to publish come first.
@@ -101,13 +96,6 @@ impl Marks {
         request: &FirstRequest,
         present: VersionVector,
     ) -> (VersionVector, bool) {
-        // A later view may include events from after the request.
-        let is_prompt = !request.awaited_log
-            && (self.compared_at.zip(self.wanted_at))
-                .is_some_and(|(compared, wanted)| compared.since(wanted) <= PROMPT_COMPARISON);
-        if is_prompt && self.first_view.is_none() {
-            return (present, false);
-        }
         let requested = request.vector.as_ref();
         // A restored disk may lack events of earlier boots.
         let is_marked = |stream: &Stream| {
@@ -123,9 +111,8 @@ impl Marks {
 
         // A peer's vector may name only the newest incarnation of each origin.
         let is_older = |stream: &Stream, seq: u64| {
-            let views = [requested].into_iter().chain(self.first_view.iter().filter(|_| is_prompt));
             let unchanged = self.unchanged.iter().filter(|(since, _)| *since <= request.at);
-            let views = views.chain(unchanged.map(|(_, vector)| vector));
+            let views = [requested].into_iter().chain(unchanged.map(|(_, vector)| vector));
             let mut known = views.flat_map(|view| view.by_origin(stream.origin));
             known.any(|(known, last)| (known.incarnation, *last) >= (stream.incarnation, seq))
         };

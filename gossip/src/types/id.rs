@@ -109,6 +109,17 @@ pub fn starts(boot: u64) -> u32 {
     u32::try_from(boot >> 32).unwrap_or(u32::MAX)
 }
 
+/// The boots of this node, other than the running one, that peers have named. They reveal a restored disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KnownBoots {
+    /// The latest boot whose status a peer has.
+    pub reported: Option<u64>,
+    /// The latest boot of which a peer had events that this node's log lacked.
+    pub with_lost_events: Option<u64>,
+    /// Whether the node has its join point, and has compared its log with a peer's. That peer has named its boots.
+    pub is_compared: bool,
+}
+
 /// A stream incarnation: the epoch in which it began, and the boot of its node.
 ///
 /// A node begins an incarnation with its first batch after a restart or a new epoch. Sequence numbers lost to

@@ -46,6 +46,19 @@ fn a_late_first_peer_causes_a_gap_only_for_the_consumers_that_missed_an_event() 
 }
 
 #[test]
+fn a_prompt_first_peer_causes_a_gap_only_if_an_event_follows_the_request() {
+    for is_quiet in [true, false] {
+        let mut net = fleet();
+        net.boot(5, Disk::default());
+        let request = net.wait_as_consumer(5);
+        if !is_quiet {
+            net.publish(1, 1, event("t"), Level::Local);
+        }
+        assert_eq!(start(&mut net, &request), if is_quiet { (1, false) } else { (2, true) });
+    }
+}
+
+#[test]
 fn peers_that_restarted_after_the_request_prove_nothing() {
     let mut net = fleet();
     isolated_pod(&mut net);
@@ -75,7 +88,7 @@ fn a_request_that_awaited_the_log_skips_the_downtime_and_gets_a_gap_for_any_late
         }
         net.run(300);
         net.finish_loading(5, &stored);
-        let request = FirstRequest { at, awaited_log: true, ..net.wait_as_consumer(5) };
+        let request = FirstRequest { at, ..net.wait_as_consumer(5) };
         assert_eq!(start(&mut net, &request), if is_quiet { (2, false) } else { (3, true) });
     }
 }

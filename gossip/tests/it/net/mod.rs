@@ -204,7 +204,7 @@ impl Net {
     pub(crate) fn wait_as_consumer(&mut self, n: u8) -> cairn_gossip::FirstRequest {
         let vector = self.nodes[&n].replica.fleet_vector().into();
         self.input(n, Input::ConsumerWaits);
-        cairn_gossip::FirstRequest { at: self.now, vector, awaited_log: false }
+        cairn_gossip::FirstRequest { at: self.now, vector }
     }
 
     pub(crate) fn peer(&self, n: u8) -> Peer {

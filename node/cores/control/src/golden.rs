@@ -533,3 +533,10 @@ fn report_with_running_games_and_dialable_addresses() {
     let bytes = golden("report-hosts.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
+
+#[test]
+fn report_with_held_cursors() {
+    let report = Report { level: 12, holds_cursors: true, ..Report::default() };
+    let bytes = golden("report-held-cursors.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}

@@ -12,10 +12,11 @@ use cairn_gossip::{
 
 use crate::activation::Activation;
 use crate::config::Config;
-use crate::consumer::{Consumers, NodeState, Open};
+use crate::consumer::{Consumers, NodeState, Open, Restore};
 use crate::cursor::Cursors;
 use crate::error::ConsumerError;
 use crate::input::{Input, NAME_BYTES_MAX};
+use crate::lineage::Lineage;
 use crate::log::Log;
 use crate::output::Output;
 use crate::owner::Owner;
@@ -37,6 +38,8 @@ pub struct Recovered {
     pub privileges: BTreeMap<String, Privilege>,
     /// The last [`Write::Activations`](crate::Write::Activations) of each channel.
     pub activations: BTreeMap<String, Vec<ActivationRecord>>,
+    /// The last [`Output::SaveLineage`], continued with this boot by [`Lineage::begin`].
+    pub lineage: Lineage,
 }
 
 /// Maximum number of new consumers that wait for this node to synchronize. Further consumers must retry.
@@ -49,6 +52,7 @@ const REQUEST_VECTORS_MAX: usize = 64;
 pub struct Agent {
     replica: Replica,
     consumers: Consumers,
+    restore: Restore,
     activation: Activation,
     log: Log,
     /// New sessions that wait for this node to learn the join point from a peer, each with a deadline.
@@ -81,7 +85,8 @@ impl Agent {
         recovered: Recovered,
         seed: u64,
     ) -> Agent {
-        let Recovered { replica, cursors, idle, owners, privileges, activations } = recovered;
+        let Recovered { replica, cursors, idle, owners, privileges, activations, lineage } =
+            recovered;
         let mut log = Log::new(replica.log.paging());
         replica.dropped.iter().for_each(|prefix| log.skip(prefix));
         log.evicted = replica.evicted.clone();
@@ -122,6 +127,7 @@ impl Agent {
         log.raise_horizon(replica.vector().horizon());
         Agent {
             recovered_directives,
+            restore: Restore::new(lineage, cursors.keys()),
             consumers: Consumers::new(
                 &config,
                 Cursors::new(&config, cursors, &idle, &owners, &privileges),
@@ -155,7 +161,7 @@ impl Agent {
         } = recovered.replica;
         let empty = cairn_gossip::Recovered::empty(node, boot);
         let replica = cairn_gossip::Recovered { channels, notices, heads, bundles, blobs, ..empty };
-        let (cursors, idle, owners, privileges) = Default::default();
+        let (cursors, idle, owners, privileges, lineage) = Default::default();
         let records = Recovered {
             replica,
             cursors,
@@ -163,6 +169,7 @@ impl Agent {
             owners,
             privileges,
             activations: recovered.activations,
+            lineage,
         };
         let mut agent = Agent::new(config, verify, sign, records, seed);
         agent.replica.await_log();
@@ -173,6 +180,7 @@ impl Agent {
     pub fn adopt_log(&mut self, read: Agent) {
         self.replica.adopt_log(read.replica);
         (self.log, self.consumers, self.epoch) = (read.log, read.consumers, read.epoch);
+        self.restore = read.restore;
     }
 
     /// Drops the state of expired epochs. Returns whether the epoch changed.
@@ -186,6 +194,11 @@ impl Agent {
         }
         let previous = std::mem::replace(&mut self.epoch, self.replica.epoch(now).0.number);
         is_higher || previous < self.epoch
+    }
+
+    /// Returns whether this node knows where a new or reset consumer starts.
+    fn has_join_point(&self) -> bool {
+        self.replica.has_join_point() && !self.restore.awaits_comparison(self.replica.known_boots())
     }
 
     fn open(&mut self, open: Open, out: &mut Vec<Output>) {
@@ -208,16 +221,17 @@ impl Agent {
     }
 
     /// Records the first request of a new consumer that has to wait. Its retries start from the same position.
-    fn note_first_request(&mut self, name: &str, at: Time, awaited_log: bool) {
+    fn note_first_request(&mut self, name: &str, at: Time) {
         let count = self.first_requests.len();
         let is_known = self.first_requests.iter().any(|(waiting, _)| waiting == name);
         if is_known || count >= PENDING_OPENS_MAX || name.len() > NAME_BYTES_MAX {
             return;
         }
+        tracing::info!(consumer = name, "a new consumer has asked while this node starts");
         let shared = self.first_requests.last().filter(|_| count >= REQUEST_VECTORS_MAX);
         let vector = shared
             .map_or_else(|| Arc::new(self.replica.fleet_vector()), |last| last.1.vector.clone());
-        self.first_requests.push((name.to_owned(), FirstRequest { at, vector, awaited_log }));
+        self.first_requests.push((name.to_owned(), FirstRequest { at, vector }));
     }
 
     fn refresh_running(&mut self) {
@@ -256,13 +270,17 @@ impl Agent {
                 self.consumers.resume_scans(&self.log, out);
             }
             Input::Open { session, subscription, wall_ms } => {
-                let open = Open { session, subscription, wall_ms };
-                if !self.consumers.needs_peer(&open, self.replica.has_join_point()) {
+                let mut open = Open { session, subscription, wall_ms };
+                let admitted =
+                    self.restore.admit(&mut open.subscription, &mut self.consumers, &self.log, out);
+                if let Err(reason) = admitted {
+                    out.push(Output::Closed { session, reason });
+                } else if !self.consumers.needs_peer(&open, self.has_join_point()) {
                     self.open(open, out);
                 } else if self.pending_opens.len() < PENDING_OPENS_MAX {
                     let is_new = open.subscription.cursor.is_none();
                     if is_new {
-                        self.note_first_request(&open.subscription.name, now, false);
+                        self.note_first_request(&open.subscription.name, now);
                     }
                     self.pending_opens.push((open, now.plus(self.join_wait_max)));
                     if is_new {
@@ -273,14 +291,27 @@ impl Agent {
                 }
             }
             Input::AskedEarly { name, at } => {
-                // An empty log delays nothing, so a new node's consumers wait like any other.
-                if self.replica.log_events() > 0 && !self.consumers.contains(&name) {
-                    self.note_first_request(&name, at, true);
+                if !self.consumers.contains(&name) {
+                    self.note_first_request(&name, at);
                     self.on_gossip(cairn_gossip::Input::ConsumerWaits, now, out);
                 }
             }
             Input::Delete { request, name, privilege } => {
                 self.consumers.delete(request, name, &privilege, out)
+            }
+            Input::DeclareRestore(verdict) => {
+                self.restore.declare(verdict, &mut self.consumers, out)
+            }
+            // The reset has moved the consumer further. Storing the ack would hide its gap.
+            Input::Ack { request, name, cursor, privilege, .. }
+                if self.restore.is_outdated(
+                    (&name, &privilege),
+                    &cursor,
+                    &self.consumers,
+                    &self.log,
+                ) =>
+            {
+                out.push(Output::Acked { request, result: Ok(()) })
             }
             Input::Ack { request, name, cursor, instance, privilege } => {
                 self.consumers.ack(request, (&name, instance), cursor, &privilege, &self.log, out)
@@ -290,6 +321,7 @@ impl Agent {
                 self.consumers.close(session, out);
             }
             Input::Persisted { ticket } => {
+                self.restore.on_persisted(ticket, out);
                 if !self.consumers.on_persisted(ticket, &self.log, out) {
                     self.activation.on_persisted(ticket, out);
                 }
@@ -385,6 +417,7 @@ impl Agent {
         }
         self.scratch = outputs;
         self.derived = derived;
+        self.restore.observe(self.replica.known_boots(), &mut self.consumers, out);
         // A session may have been waiting for events that have now expired.
         if self.expire_epochs(now, out) || log_changed {
             if self.consumers.has_unresolved() {
@@ -392,7 +425,7 @@ impl Agent {
             }
             self.consumers.pump(&self.log, out);
         }
-        let has_join_point = self.replica.has_join_point();
+        let has_join_point = self.has_join_point();
         let ready = self
             .pending_opens
             .extract_if(.., |(open, _)| !self.consumers.needs_peer(open, has_join_point));
@@ -466,6 +499,12 @@ impl Agent {
     #[must_use]
     pub fn has_consumer(&self, name: &str) -> bool {
         self.consumers.contains(name)
+    }
+
+    /// Returns whether stored cursors are refused with [`ConsumerError::CursorHeld`].
+    #[must_use]
+    pub fn holds_cursors(&self) -> bool {
+        self.restore.is_held()
     }
 
     /// Returns the version vector of all events that are available to local consumers.

@@ -11,6 +11,7 @@
 //! the time waited to another agent, but the last 30 s or more must pass at one agent.
 
 mod position;
+mod restore;
 mod session;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use cairn_gossip::cursor::{Entry, Slot, Subscribed};
 use cairn_gossip::{Absent, Cursor, STREAMS_MAX, Time, VersionVector};
 
 use self::position::Position;
+pub(crate) use self::restore::Restore;
 use self::session::{Phase, Session};
 use crate::config::{Config, Defects};
 use crate::cursor::{Cursors, Waiter};

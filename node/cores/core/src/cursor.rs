@@ -216,6 +216,23 @@ impl Cursors {
         self.known.get(name).is_some_and(|consumer| consumer.is_reset)
     }
 
+    /// Discards the cursors of `names` in one transaction, and returns its ticket.
+    pub(crate) fn reset(&mut self, names: Vec<String>, out: &mut Vec<Output>) -> Ticket {
+        for name in &names {
+            let Some(consumer) = self.known.get_mut(name) else { continue };
+            (consumer.position, consumer.is_dirty) = (None, false);
+            (consumer.is_reset, consumer.is_idle_stored) = (true, true);
+            // Their write would be obsolete.
+            consumer.in_flight.append(&mut consumer.queued);
+        }
+        self.persist(
+            None,
+            names.into_iter().map(|name| Write::ResetCursor { name }).collect(),
+            out,
+        );
+        Ticket(self.last_ticket)
+    }
+
     /// Keeps a name's gap, although its first cursor has been set.
     pub(crate) fn keep_reset(&mut self, name: &str) {
         self.known.get_mut(name).into_iter().for_each(|consumer| consumer.is_reset = true);
@@ -329,7 +346,7 @@ impl Cursors {
         let consumer = self.known.get_mut(&name)?;
         consumer.is_writing = false;
         let waiters = std::mem::take(&mut consumer.in_flight);
-        if consumer.position.is_none() && !consumer.is_dirty {
+        if consumer.position.is_none() && !consumer.is_reset && !consumer.is_dirty {
             self.known.remove(&name);
         }
         self.write(&name, out);

@@ -32,6 +32,9 @@ pub enum ConsumerError {
     /// This node has not yet learned which events the fleet has, so the start position is unknown.
     #[error("this node has not yet synchronized its event log with a peer")]
     NotSynchronized,
+    /// The stored cursor may be outdated. See [`Lineage`](crate::Lineage).
+    #[error("the agent's state directory is a copy, so its stored cursors may repeat events")]
+    CursorHeld,
     /// The consumer was deleted while its session was open.
     #[error("consumer `{name}` was deleted")]
     Deleted { name: String },
@@ -74,6 +77,10 @@ impl ConsumerError {
             }
             ConsumerError::NotSynchronized => {
                 "retry; if this persists, start this agent's seeds, or remove dead ones from --seed"
+            }
+            ConsumerError::CursorHeld => {
+                "unless a peer decides, create the file `restored` in that directory: empty for a backup, or \
+                 containing `keep-cursors` if the directory was only moved"
             }
             ConsumerError::Deleted { .. } => "open it again to start from now",
             ConsumerError::TooManyAcks { .. } => "ack the newest cursor only, then retry",

@@ -5,6 +5,7 @@ use std::time::Duration;
 use cairn_gossip::{Cursor, Time};
 use cairn_merkle::Digest;
 
+use crate::lineage::Verdict;
 use crate::owner::Instance;
 use crate::privilege::Privilege;
 
@@ -55,6 +56,8 @@ pub enum Input {
     /// A consumer's request has arrived while the event log was being read. If its name is new, it gets a gap for the
     /// later events that it misses. Pass this directly after the start, before the log can advance.
     AskedEarly { name: String, at: Time },
+    /// An operator has decided about the cursors that the agent [holds](crate::Agent::holds_cursors).
+    DeclareRestore(Verdict),
     /// Acknowledges all events up to `cursor`. [`Output::Acked`](crate::Output::Acked) follows the cursor's
     /// fsync.
     Ack {

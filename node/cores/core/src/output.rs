@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::ConsumerError;
 use crate::input::{SessionId, StageFault, Ticket};
+use crate::lineage::Lineage;
 use crate::owner::Owner;
 use crate::privilege::Privilege;
 use crate::status::ActivationRecord;
@@ -23,6 +24,8 @@ pub enum Output {
     /// Persists `writes` in one transaction, then reports [`Input::Persisted`](crate::Input::Persisted). The
     /// agent's and the replica's transactions become durable in submission order.
     Persist { ticket: Ticket, writes: Vec<Write> },
+    /// Durably replaces the stored lineage. Its cursors are no longer held, so a copy now counts as the original.
+    SaveLineage(Lineage),
     /// A session is open. Deliveries follow.
     Opened {
         session: SessionId,
@@ -82,6 +85,8 @@ pub struct Delivery {
 pub enum Write {
     /// Replaces a consumer's cursor.
     Cursor { name: String, cursor: Cursor },
+    /// Removes a consumer's cursor, and sets its idle time to [`RESET_IDLE`](crate::RESET_IDLE).
+    ResetCursor { name: String },
     /// Replaces a consumer's idle time.
     Idle {
         name: String,

@@ -75,6 +75,7 @@ codes! {
         DiskFull = "disk_full",
         EventLog = "event_log",
         DeadLetters = "dead_letters",
+        CursorsHeld = "cursors_held",
         CrashLoop = "crash_loop",
         ProbeFailing = "probe_failing",
         Drift = "drift",

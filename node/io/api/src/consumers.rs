@@ -90,7 +90,9 @@ fn bad_instance(detail: String) -> Problem {
 pub fn to_problem(error: ConsumeError) -> Problem {
     let (status, code) = match &error {
         ConsumeError::Refused { reason, .. } => match reason {
-            ConsumerError::NotSynchronized | ConsumerError::TooManySessions { .. } => {
+            ConsumerError::NotSynchronized
+            | ConsumerError::CursorHeld
+            | ConsumerError::TooManySessions { .. } => {
                 (StatusCode::SERVICE_UNAVAILABLE, "unavailable")
             }
             ConsumerError::CursorFromLaterEpoch { .. } => {

@@ -34,7 +34,8 @@ const RUNNING: &str = "running";
 /// STATE/fleet                       the id of the fleet that this directory belongs to
 /// STATE/floor                       lower bound on generations after a restore, and the directory's fingerprint
 /// STATE/restored                    empty or `keep-cursors`; an operator creates it to declare a restore
-/// STATE/stamp                       the directory's fingerprint at the last start
+/// STATE/stamp                       the directory's fingerprint when its cursors were last served
+/// STATE/lineage                     the latest boots, to compare with those that peers know
 /// STATE/peers                       peers that a long-lived node dials after a restart, a cache
 /// STATE/cairn.redb                  journal, cursors, directives
 /// STATE/cairn.wal                   events and cursors that are not in the database yet
@@ -80,10 +81,10 @@ impl StateDir {
     /// Records that an agent runs, and returns whether the previous one ended without [`StateDir::mark_stopped`].
     /// A failure is only logged, so that an agent can start on a full disk.
     pub fn mark_running(&self) -> bool {
-        let path = self.path(RUNNING);
-        if path.exists() {
+        if self.is_marked_running() {
             return true;
         }
+        let path = self.path(RUNNING);
         let created = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(&path);
         if let Err(error) =
             created.map_err(StoreError::io("create", &path)).and_then(|_| sync_dir(&self.root))
@@ -91,6 +92,11 @@ impl StateDir {
             tracing::warn!(%error, "the next start cannot report a crash of this run");
         }
         false
+    }
+
+    /// Returns whether an agent runs, or the last one ended without [`StateDir::mark_stopped`].
+    pub fn is_marked_running(&self) -> bool {
+        self.path(RUNNING).exists()
     }
 
     /// Records a graceful stop.

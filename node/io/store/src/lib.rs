@@ -147,6 +147,8 @@ impl Store {
             owners: recorded.owners,
             privileges: recorded.privileges,
             activations: recorded.activations,
+            // The agent keeps it in a file of its own.
+            lineage: Default::default(),
         };
         let journal = Arc::new(journal);
         let inner = Inner { dir, journal, swap, pinned: Mutex::default(), is_hung: false.into() };

@@ -256,6 +256,7 @@ impl Inner {
                         cairn_core::Write::Cursor { name, cursor } => {
                             tx.put_cursor(name, cursor)?
                         }
+                        cairn_core::Write::ResetCursor { name } => tx.reset_cursor(name)?,
                         cairn_core::Write::Idle { name, idle } => tx.set_idle(name, *idle)?,
                         cairn_core::Write::Owner { name, owner } => tx.set_owner(name, owner)?,
                         cairn_core::Write::Privilege { name, privilege } => {

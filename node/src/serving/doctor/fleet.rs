@@ -73,7 +73,7 @@ fn check_name(finding: &Finding) -> &'static str {
         Some(Code::VersionRejected | Code::MemberLagging) => "channels",
         Some(Code::Drift) => "files",
         Some(Code::CrashLoop | Code::ProbeFailing) => "games",
-        Some(Code::EventLog | Code::DeadLetters) => "log",
+        Some(Code::EventLog | Code::DeadLetters | Code::CursorsHeld) => "log",
         Some(Code::TwoCoordinators) => "leader",
         Some(Code::NotDurable | Code::RecordSkipped) => "durable",
         Some(code) if BlockerKind::ALL.iter().any(|(_, name)| *name == code.name()) => "blocked",

@@ -1,7 +1,7 @@
 //! Consumer names, and the start position of a new consumer.
 
 use anyhow::{Result, ensure};
-use cairn_harness::{Cli, http, slot};
+use cairn_harness::{http, slot};
 use serde_json::json;
 
 use crate::control::fixture::{Cluster, Node, PROD, Role, eventually, exit, find, items};
@@ -52,6 +52,36 @@ async fn new_host_refuses_consumers_until_synced_and_replays_nothing() -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_at_a_starting_agent_gets_a_gap_only_if_it_has_missed_an_event() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    cluster.publish_event(0, "old").await?;
+    for is_quiet in [true, false] {
+        cluster.agents[0].proxy().pause();
+        let new = cluster.prepare(Node::new(Role::SeedsOnly, &[PROD])).await?;
+        cluster.launch(new).await?;
+        let connect = async {
+            eventually(async || {
+                let log = std::fs::read_to_string(cluster.agents[new].log())?;
+                ensure!(log.contains("a new consumer has asked"), "{log}");
+                Ok(())
+            })
+            .await?;
+            if !is_quiet {
+                cluster.publish_event(0, "missed").await?;
+            }
+            cluster.agents[0].proxy().resume();
+            Ok(())
+        };
+        let first = eventually(async || cluster.subscribe(new, "game").await);
+        let (page, ()) = tokio::try_join!(first, connect)?;
+        assert_eq!((page["gap"].is_null(), &page["events"]), (is_quiet, &json!([])), "{page}");
+        cluster.agents[new].kill().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restarted_controller_waits_for_former_peers_before_it_places_a_consumer() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::with_agents(2).await?;
@@ -65,41 +95,5 @@ async fn restarted_controller_waits_for_former_peers_before_it_places_a_consumer
 
     // The peer never returns, and the wait ends.
     eventually(async || cluster.subscribe(0, "game").await).await?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_declared_restore_replays_nothing_unless_it_keeps_the_cursors() -> Result<()> {
-    let _slot = slot::take();
-    let mut cluster = Cluster::with_agents(2).await?;
-    eventually(async || cluster.subscribe(1, "game").await).await?;
-    cluster.agents[1].stop().await?;
-    let (state, backup) = (cluster.state(1).to_owned(), cluster.path("backup"));
-    Cli::new("cp").arg("-a").ok(&[&state, &backup]).await?;
-    cluster.publish_event(0, "since the backup").await?;
-
-    for (round, marker) in [None, Some("keep-cursors\n"), Some("")].into_iter().enumerate() {
-        std::fs::remove_dir_all(&state)?;
-        Cli::new("cp").arg("-a").ok(&[&backup, &state]).await?;
-        marker.map(|text| std::fs::write(state.join("restored"), text)).transpose()?;
-        cluster.start(1).await?;
-        ensure!(!state.join("restored").exists());
-        if marker == Some("") {
-            // The gap outlasts a crash.
-            cluster.agents[1].kill().await?;
-            cluster.start(1).await?;
-            let page = eventually(async || cluster.subscribe(1, "game").await).await?;
-            assert_eq!((&page["gap"], &page["events"]), (&json!({"events": null}), &json!([])));
-            cluster.publish_event(0, "last").await?;
-            let query = format!("game&wait=25s&cursor={}", page["cursor"].as_str().unwrap_or(""));
-            assert_eq!(cluster.subscribe(1, &query).await?["events"][0]["payload"], "last");
-        } else {
-            let first = cluster.receive(1, "game", |_| true).await?;
-            assert_eq!(first[0]["payload"], "since the backup");
-            let log = std::fs::read_to_string(cluster.agents[1].log())?;
-            ensure!(round > 0 || log.contains("the state directory is a copy"), "{log}");
-        }
-        cluster.agents[1].stop().await?;
-    }
     Ok(())
 }

@@ -117,6 +117,7 @@ impl Control {
             observed_games: own_games.observed,
             stranded_games: own_games.stranded,
             unserved_channels: host.unserved_channels(),
+            holds_cursors: core.holds_cursors(),
             addr: replica.config().addr.to_string(),
             root: facts.root.clone(),
             keyless: !facts.has_controller_key,

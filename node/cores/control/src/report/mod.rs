@@ -139,6 +139,8 @@ pub(crate) struct Report {
     pub(crate) stranded_games: BTreeMap<String, StrandedGames>,
     /// See [`Host::unserved_channels`](crate::Host::unserved_channels).
     pub(crate) unserved_channels: Vec<String>,
+    /// See [`Agent::holds_cursors`](cairn_core::Agent::holds_cursors).
+    pub(crate) holds_cursors: bool,
 
     // Empty on nodes without the role.
     pub(crate) controller: ControllerReport,

@@ -37,6 +37,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.sparse_column(18, &mut report.rollouts, |part| &mut part.services);
     visitor.field(19, &mut report.clock_offset_ms);
     visitor.field(20, &mut report.expiring_certificates);
+    visitor.field(21, &mut report.holds_cursors);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

@@ -3,6 +3,7 @@
 mod channel_names;
 mod privileges;
 mod repeats;
+mod restore;
 
 use cairn_gossip::{
     BatchHeader, ChannelNames, Dot, Dropped, EventHeader, EventKey, Incarnation, Incarnations,

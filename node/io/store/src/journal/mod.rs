@@ -437,7 +437,12 @@ impl WriteTx<'_> {
             names.push(name.value().to_owned());
         }
         drop(cursors);
-        names.iter().try_for_each(|name| self.set_idle(name, cairn_core::RESET_IDLE))
+        names.iter().try_for_each(|name| self.reset_cursor(name))
+    }
+
+    pub(crate) fn reset_cursor(&mut self, name: &str) -> Result<(), StoreError> {
+        self.remove(CURSORS, name)?;
+        self.set_idle(name, cairn_core::RESET_IDLE)
     }
 
     pub(crate) fn set_owner(&mut self, name: &str, owner: &Owner) -> Result<(), StoreError> {

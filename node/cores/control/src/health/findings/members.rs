@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_core::ConsumerError;
 use cairn_types::health::{Code, Finding};
 use cairn_types::status::{
     FETCH_CODE, MemberChannel, MemberState, MemberStatus, Status, StoppedHost, TEMPLATE_CODE,
@@ -39,6 +40,11 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
             let fix = "run the same release there as on this node; until then its faults may go unnoticed";
             all.push(Finding::new(Code::ReportUnreadable, message, fix).on_node(name));
         }
+        all.extend(report.holds_cursors.then(|| {
+            let held = ConsumerError::CursorHeld;
+            let cause = format!("{name} refuses its consumers: {held}");
+            Finding::with_fix(Code::CursorsHeld, &cause, held.hint()).on_node(name)
+        }));
         all.extend(report.is_overloaded.then(|| {
             let fix = "check its CPU limit, the host's load and swapping, and its disk's latency";
             Finding::new(Code::Overloaded, format!("{name} is overloaded"), fix).on_node(name)

@@ -16,7 +16,7 @@ use super::EventLoop;
 use crate::agent::control::archive::Archiver;
 use crate::agent::interface::completion::Completion;
 use crate::agent::interface::error::{AddBundleError, Ended, RenewKeysError};
-use crate::agent::state::{census_file, floor_file, runs_file};
+use crate::agent::state::{census_file, floor_file, restore, runs_file};
 use crate::telemetry::release_context;
 
 /// Maximum number of records that the span of a repair names.
@@ -74,6 +74,10 @@ impl EventLoop {
             Output::Arm { at } => self.timers.arm_core(at),
             Output::Persist { ticket, writes } => {
                 io.disk.persist(Persist::new(TicketId::Core(ticket), Vec::new(), writes));
+            }
+            Output::SaveLineage(lineage) => {
+                restore::save(self.shared.store.dir(), &lineage);
+                fx.schedule_report();
             }
             Output::Opened { session, cursor, gap } => {
                 if gap.is_some() {

@@ -201,7 +201,6 @@ pub(in crate::agent) fn launch(
             }
         });
         let quick = tokio::time::timeout(QUICK_READ, &mut reading).await;
-        let is_quick = quick.is_ok();
         let (core, reading) = match (quick, records) {
             (Ok(read), _) => (joined(read), None),
             (Err(_), None) => (joined(reading.await), None),
@@ -382,7 +381,7 @@ pub(in crate::agent) fn launch(
             );
         }
         event_loop.start();
-        for request in shared.early_consumers.finish().filter(|_| !is_quick) {
+        for request in shared.early_consumers.finish() {
             event_loop.input(request);
         }
         let starts = cairn_gossip::id::starts(boot);

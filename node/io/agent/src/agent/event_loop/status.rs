@@ -3,7 +3,8 @@
 use cairn_control::Host as _;
 use cairn_control::health::changes;
 use cairn_control::health::incidents::{Cause, Change};
-use cairn_gossip::{Directive, Replica};
+use cairn_core::{Agent, ConsumerError};
+use cairn_gossip::Directive;
 use cairn_types::clock::wall_ms;
 use cairn_types::health::Finding;
 use cairn_types::kills::KillStatus;
@@ -134,7 +135,7 @@ impl EventLoop {
             },
         });
         checks.push(self.io.disk.readiness());
-        checks.push(events_check(self.core.replica()));
+        checks.push(events_check(&self.core));
         // Worst first.
         checks.sort_by_key(|check| (check.ok, !check.required));
         Readiness { ready: checks.iter().all(|check| check.ok || !check.required), checks }
@@ -220,15 +221,17 @@ fn log_change(Change { cause, node, text }: &Change) {
 
 /// Checks whether this node has caught up with its peers' events. New consumers wait for the first
 /// synchronization, and then start at the fleet's latest events even while this node catches up.
-fn events_check(replica: &Replica) -> Check {
+fn events_check(core: &Agent) -> Check {
+    let (replica, held) = (core.replica(), ConsumerError::CursorHeld);
     let missing = replica.ahead().missing_from(replica.vector());
     let behind = missing.iter().map(|range| range.last - range.first + 1);
     let behind = behind.fold(0, u64::saturating_add);
     Check {
         name: "events".to_owned(),
-        ok: replica.has_join_point() && behind == 0,
+        ok: replica.has_join_point() && behind == 0 && !core.holds_cursors(),
         required: false,
         detail: match (replica.has_join_point(), behind) {
+            _ if core.holds_cursors() => format!("{held}; {}", held.hint()),
             (false, _) => "not yet synchronized with any peer".to_owned(),
             (true, 0) => "up to date".to_owned(),
             (true, behind) => format!("catching up: {behind} events behind"),

@@ -1,15 +1,23 @@
 //! A state directory that comes from a backup, whose stored cursors may be behind what consumers acknowledged.
 //!
 //! Operators declare a restore by creating `STATE/restored`. `STATE/stamp` holds the directory's
-//! [fingerprint](StateDir::fingerprint), which reveals a copy that they did not declare.
+//! [fingerprint](StateDir::fingerprint), which reveals a copy that they did not declare. It stays outdated until the
+//! [`Lineage`] in `STATE/lineage` has reached a decision.
 
-use cairn_core::Recovered;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_core::{ConsumerError, Directory, Input, Lineage, Recovered, Verdict};
 use cairn_store::{StateDir, Store, StoreError};
+use cairn_types::text::with_sources;
 
 const MARKER: &str = "restored";
 /// The marker's content that keeps the stored cursors.
 const KEEP_CURSORS: &str = "keep-cursors";
+/// The age from which a running agent reads the marker. A shell creates it empty, and then writes it.
+const MARKER_AGE_MIN: Duration = Duration::from_millis(500);
 const STAMP: &str = "stamp";
+const LINEAGE: &str = "lineage";
 
 pub(crate) fn is_declared(dir: &StateDir) -> bool {
     dir.path(MARKER).exists()
@@ -31,44 +39,94 @@ pub(crate) fn finish(dir: &StateDir) {
 }
 
 /// Reads the marker. An empty one may belong to another user.
-fn keeps_cursors(dir: &StateDir) -> Result<bool, StoreError> {
+fn read_marker(dir: &StateDir) -> Result<Option<Verdict>, StoreError> {
     let path = dir.path(MARKER);
-    if !path.metadata().is_ok_and(|marker| marker.len() > 0) {
-        return Ok(false);
-    }
-    let text = std::fs::read(&path).map_err(StoreError::io("read", &path))?;
+    let text = match path.metadata() {
+        Err(_) => return Ok(None),
+        Ok(marker) if marker.len() == 0 => Vec::new(),
+        Ok(_) => std::fs::read(&path).map_err(StoreError::io("read", &path))?,
+    };
     // Whatever the encoding, the case and the separator.
     let letters = text.iter().filter(|byte| byte.is_ascii_alphabetic());
-    Ok(String::from_iter(letters.map(|byte| char::from(byte.to_ascii_lowercase())))
-        .contains(&KEEP_CURSORS.replace('-', "")))
+    let keeps = String::from_iter(letters.map(|byte| char::from(byte.to_ascii_lowercase())))
+        .contains(&KEEP_CURSORS.replace('-', ""));
+    Ok(Some(if keeps { Verdict::Keep } else { Verdict::Reset }))
 }
 
-/// Discards the stored cursors of a declared restore, and warns of those in any other copy.
+/// Returns the core's input for a marker that has been created while the cursors are held.
+pub(crate) fn poll_marker(dir: &StateDir) -> Option<Input> {
+    let modified = dir.path(MARKER).metadata().and_then(|marker| marker.modified()).ok()?;
+    if modified.elapsed().is_ok_and(|age| age < MARKER_AGE_MIN) {
+        return None;
+    }
+    let marker = read_marker(dir).inspect_err(|error| {
+        tracing::warn!(reason = with_sources(error), "cannot read the restore marker");
+    });
+    marker.ok()?.map(Input::DeclareRestore)
+}
+
+/// Returns whether the stamp is another directory's. A power failure can leave it empty.
+fn is_copy(dir: &StateDir) -> bool {
+    let stamp = std::fs::read_to_string(dir.path(STAMP)).unwrap_or_default();
+    stamp.starts_with(|first: char| first.is_ascii_digit()) && stamp != dir.fingerprint()
+}
+
+/// Discards the stored cursors of a declared restore, and begins this run's lineage, which holds those of any other copy.
 pub(crate) fn check_cursors(store: &Store, recovered: &mut Recovered) -> Result<(), StoreError> {
-    let dir = store.dir();
-    let (stamp, fingerprint) = (std::fs::read_to_string(dir.path(STAMP)).ok(), dir.fingerprint());
-    let is_copy = stamp.as_ref().is_some_and(|stamp| *stamp != fingerprint);
-    let consumers = recovered.cursors.len();
-    if consumers == 0 || keeps_cursors(dir)? {
-        // Nothing can be replayed, or the operator knows that the cursors are right.
-    } else if is_declared(dir) {
+    let (dir, consumers) = (store.dir(), recovered.cursors.len());
+    let marker = if consumers == 0 { None } else { read_marker(dir)? };
+    if marker == Some(Verdict::Reset) {
         store.reset_cursors(recovered)?;
         tracing::warn!(
             consumers,
             "restored from a backup: stored cursors resume at the present, with a gap"
         );
-    } else if is_copy {
-        tracing::warn!(
-            consumers,
-            hint = "if it is a backup, stop the agent and create the file `restored` in it",
-            "the state directory is a copy: its consumers get again what they acknowledged since"
-        );
     }
-    // A failure is only logged, so that an agent can start on a full disk.
-    if stamp.as_ref() != Some(&fingerprint)
-        && let Err(error) = dir.write_cached(&dir.path(STAMP), fingerprint.as_bytes())
+    let directory = match (is_declared(dir), is_copy(dir)) {
+        (false, false) => Directory::Original,
+        (false, true) if consumers > 0 => Directory::Copy { is_stopped: !dir.is_marked_running() },
+        // The operator has decided, or nothing can be replayed.
+        _ => Directory::Declared,
+    };
+    let saved = std::fs::read_to_string(dir.path(LINEAGE)).unwrap_or_default();
+    recovered.lineage = Lineage::begin(Lineage::decode(&saved), recovered.replica.boot, directory);
+    // Failures are only logged, so that an agent can start on a full disk. The next start notices the missing run.
+    if let Err(error) =
+        dir.write_cached(&dir.path(LINEAGE), recovered.lineage.to_string().as_bytes())
     {
-        tracing::warn!(%error, "cannot save the stamp that detects copies of the state directory");
+        tracing::warn!(%error, "cannot record this run in the state directory");
+    }
+    if recovered.lineage.is_held() {
+        let held = ConsumerError::CursorHeld;
+        tracing::warn!(consumers, state = %dir.root().display(), hint = held.hint(), "{held}");
+    } else if std::fs::read_to_string(dir.path(STAMP)).ok() != Some(dir.fingerprint()) {
+        warn_of_stamp(dir.write_cached(&dir.path(STAMP), dir.fingerprint().as_bytes()));
     }
     Ok(())
+}
+
+/// Handles [`Output::SaveLineage`](cairn_core::Output::SaveLineage). Waits for the disk, normally once per start.
+pub(crate) fn save(dir: &Arc<StateDir>, lineage: &Lineage) {
+    if let Err(error) = dir.replace_bounded(LINEAGE, lineage.to_string().into_bytes()) {
+        tracing::warn!(
+            reason = with_sources(&error),
+            "cannot record this run in the state directory"
+        );
+        // The outdated file could reset the cursors again. Without one, the next start resets nothing.
+        let _ = dir.write_bounded(|dir| {
+            let path = dir.path(LINEAGE);
+            std::fs::remove_file(&path).map_err(StoreError::io("remove", &path))
+        });
+    }
+    if is_copy(dir) {
+        tracing::info!("the copied state directory serves its consumers again");
+        warn_of_stamp(dir.replace_bounded(STAMP, dir.fingerprint().into_bytes()));
+        finish(dir);
+    }
+}
+
+fn warn_of_stamp(written: Result<(), StoreError>) {
+    if let Err(error) = written {
+        tracing::warn!(%error, "cannot save the stamp that detects copies of the state directory");
+    }
 }
