@@ -257,8 +257,8 @@ const ATTRIBUTES: &[(&str, &str, &str, &str)] = &[
     (
         "timer",
         "missed",
-        "\"skip\" or \"fire\"",
-        "How to handle an instant that no node could fire on time. Default `\"skip\"`.",
+        "\"latest\", \"skip\" or \"fire\"",
+        "Which instants fire late after a time without a leader: the latest, none or all. Default `\"latest\"`.",
     ),
     (
         "timer",
