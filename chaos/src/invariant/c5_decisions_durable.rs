@@ -2,9 +2,9 @@
 //! durable, it is in etcd and survives the loss of every disk. Durable kill switches are restored before any
 //! version is served.
 //!
-//! A decision may be superseded by a later one, and ends when its signer is revoked. The exception is
-//! `controller.key`, whose directives controllers re-sign. A change made after a restore wins over the lost
-//! history on a returning host.
+//! A decision may be superseded by a later one. Revoking its signer ends it only with `--discard`, or if the
+//! revocation's agent lacked it, and controllers re-sign the directives of `controller.key`. A change made after a
+//! restore wins over the lost history on a returning host.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use cairn_types::durability::StateKind;
 
 use super::Violation;
 use crate::timeline::{
-    DETECTION_LATENCY, Decision, EtcdHealth, Loss, Lost, NodeState, REPORT_LATENCY, Snapshot,
-    StatusCheck, Stored, Subject, Timeline, Writer, before,
+    DETECTION_LATENCY, Decision, EtcdHealth, Loss, Lost, NodeState, REPORT_LATENCY, Revocation,
+    Snapshot, StatusCheck, Stored, Subject, Timeline, Writer, before,
 };
 
 /// Maximum recovery time of a connected fleet: a leader's lease or a periodic pass (5 s), joining (6 s) and a
@@ -31,6 +31,14 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
                 at,
                 format!("{:?} is reported as durable, but is not in etcd", decision.subject),
             );
+        }
+    }
+    for Revocation { at, lifted_kills, ended_channels } in &timeline.revocations {
+        for id in lifted_kills {
+            violate(*at, format!("a revocation without --discard lifts the kill {id:?}"));
+        }
+        for channel in ended_channels {
+            violate(*at, format!("a revocation without --discard ends the record of {channel}"));
         }
     }
     for (index, loss) in timeline.losses.iter().enumerate() {

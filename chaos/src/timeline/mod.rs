@@ -23,8 +23,8 @@ pub use self::records::{
 };
 pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
 pub use self::storage::{
-    ContentLoss, Decision, ForeignState, Loss, Lost, Publication, Restore, Stored, StoredRecord,
-    Subject,
+    ContentLoss, Decision, ForeignState, Loss, Lost, Publication, Restore, Revocation, Stored,
+    StoredRecord, Subject,
 };
 
 /// Maximum latency of a report between connected nodes. It usually takes under 0.5 s; when a relay has just
@@ -67,6 +67,8 @@ pub struct Timeline {
     pub checks: Vec<StatusCheck>,
     /// Every acknowledged change, kill and revocation.
     pub decisions: Vec<Decision>,
+    /// Every revocation that was to keep what is live.
+    pub revocations: Vec<Revocation>,
     /// Every acknowledged `publish`.
     pub publications: Vec<Publication>,
     /// Every loss of etcd or of all disks.

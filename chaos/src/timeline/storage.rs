@@ -28,6 +28,15 @@ pub struct StoredRecord {
     pub is_revoked: bool,
 }
 
+/// A revocation without `--discard`, and the decisions at its agent that it has ended.
+#[derive(Clone, Debug)]
+pub struct Revocation {
+    pub at: Time,
+    /// The [`KillRecord::id`](super::KillRecord::id) of each.
+    pub lifted_kills: Vec<Digest>,
+    pub ended_channels: Vec<&'static str>,
+}
+
 /// A decision whose command exited with 0.
 #[derive(Clone, Debug)]
 pub struct Decision {

@@ -24,6 +24,7 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("fault", &["LoseDisks", "EtcdEmptied", "EtcdRestored", "NewControllerOnEmptiedEtcd"]),
     ("fault", &["ForeignAgent", "ForeignController", "Isolate", "HangDisk"]),
     ("fault", &["SwitchOff", "Rebuild", "RebuildControllers", "ReplaceControllers"]),
+    ("offline revocation", &["accepted", "refused"]),
     ("helm", &["upgrade", "rollback", "rollback REVISION", "self-heal", "override", "uninstall"]),
     ("object", &["Frozen", "WentBack", "NotPublished"]),
     ("", &["apply exit 0", "withdraw exit 0", "receipt sent", "absent host returned"]),

@@ -176,7 +176,7 @@ fn is_local(path: &[&str], args: &ArgMatches) -> bool {
         ["bridge" | "repair"] => true,
         ["console"] => false,
         ["plan"] => args.contains_id("second"),
-        ["keys", "revoke"] => !args.get_flag("keep_live"),
+        ["keys", "revoke"] => args.get_flag("discard"),
         _ => args.ids().any(|id| id.as_str() == "rules"),
     }
 }

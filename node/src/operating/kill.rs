@@ -379,6 +379,7 @@ mod tests {
         let kill = |rule: &str, off: bool, behind: &[&str]| KillStatus {
             rules: Vec::new(),
             ignored_by: None,
+            signed_by: Default::default(),
             seen: None,
             channel: "hunt/prod".to_owned(),
             rule: rule.to_owned(),

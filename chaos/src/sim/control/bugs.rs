@@ -36,6 +36,7 @@ pub enum Bug {
     NewControllerFounds,
     NoWriteProbe,
     RevokedKeyCountsAsUsable,
+    RevocationNotChecked,
     EvidenceForgotten,
     SilencePasses,
     CrashesIgnored,
@@ -88,7 +89,7 @@ const fn defect(
 }
 
 /// All seeded control-plane defects.
-pub const BUGS: [SeededDefect; 45] = [
+pub const BUGS: [SeededDefect; 46] = [
     defect(
         Bug::TruncateReports,
         "truncate-reports",
@@ -253,6 +254,13 @@ pub const BUGS: [SeededDefect; 45] = [
         "C8",
         0,
         "a revoked controller.key is reported as usable",
+    ),
+    defect(
+        Bug::RevocationNotChecked,
+        "revocation-not-checked",
+        "C5",
+        0,
+        "an agent accepts a key list that ends live decisions",
     ),
     defect(
         Bug::EvidenceForgotten,

@@ -5,15 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_control::host::disk::{HUNG_AFTER, Pace};
-use cairn_merkle::Digest;
 
 use super::CHANNELS;
 use super::cluster::{Cluster, Event, ProcessEvent};
 use super::etcd::Data;
-use super::keys::Holder;
 use crate::sim::config::Faults;
 use crate::sim::rng::Rng;
-use crate::timeline::{EtcdHealth, NodeState, Subject};
+use crate::timeline::{EtcdHealth, NodeState};
 
 /// Scale-in and host loss never reduce the fleet below this size.
 const MACHINES_MIN: usize = 3;
@@ -38,6 +36,7 @@ pub(super) enum Fault {
     EtcdOutOfSpace,
     /// The leader loses its lease.
     LeaderChange,
+    /// A key is revoked with `--discard`.
     Revoke,
     RevokeKeepingLive,
     /// Every disk is lost at once, except that of an embedded controller.
@@ -202,11 +201,8 @@ impl Cluster {
             Fault::EtcdUnreachable => self.break_etcd(EtcdHealth::Unreachable)?,
             Fault::EtcdOutOfSpace => self.break_etcd(EtcdHealth::OutOfSpace)?,
             Fault::LeaderChange => self.etcd.resign(self.etcd.leader()?.0),
-            Fault::Revoke => self.revoke(victim, &[])?,
-            Fault::RevokeKeepingLive => {
-                let live = self.live_documents(victim)?;
-                self.revoke(victim, &live)?;
-            }
+            Fault::Revoke => self.revoke(victim, true)?,
+            Fault::RevokeKeepingLive => self.revoke(victim, false)?,
             Fault::LoseDisks if self.embedded.is_some() => self.lose_agent_disks(None)?,
             Fault::LoseDisks => self.lose_disks()?,
             Fault::EtcdEmptied => self.lose_etcd(Data::default())?,
@@ -286,54 +282,5 @@ impl Cluster {
     pub(super) fn repair_etcd(&mut self) {
         self.etcd.health = EtcdHealth::Healthy;
         self.log("etcd is healthy".to_owned());
-    }
-
-    /// Returns the documents that `keys revoke --keep-live` collects at an agent.
-    fn live_documents(&mut self, slot: usize) -> Option<Vec<Digest>> {
-        let mut node = self.node(slot)?;
-        let kills =
-            node.process.control.kill_statuses(node.core, &node.process.host, None, node.now);
-        let mut digests: Vec<Digest> = kills.into_iter().flat_map(|kill| kill.signed).collect();
-        for channel in CHANNELS {
-            digests.extend(node.channel(channel).ok()?.signed_records());
-        }
-        Some(digests)
-    }
-
-    /// Replaces a random key, and sends the new list to the agent in a slot.
-    fn revoke(&mut self, slot: usize, keep: &[Digest]) -> Option<()> {
-        let holder =
-            if self.rng.percent(20) { Holder::Controller } else { self.pick(&Holder::ALL)? };
-        self.keys.revoke(holder, keep);
-        self.observer.mark_revoked(self.world.now, &self.keys);
-        self.log(format!("key list {} revokes {holder:?}", self.keys.serial));
-        self.send_keys(slot);
-        if holder == Holder::Controller {
-            let delay =
-                if self.rng.percent(40) { Duration::ZERO } else { self.millis(5_000, 40_000) };
-            self.after(delay, Event::InstallControllerKey);
-        }
-        Some(())
-    }
-
-    /// `cairn keys send` at the agent in a slot.
-    pub(super) fn send_keys(&mut self, slot: usize) {
-        if self.apply_keys(slot, self.keys.clone()) {
-            let agent = self.processes[slot].as_ref().map(|process| process.id());
-            self.acknowledge(
-                Subject::Revocation { serial: self.keys.serial },
-                self.world.now,
-                agent,
-            );
-        }
-    }
-
-    /// Replaces `controller.key` on the machines that have one.
-    pub(super) fn install_controller_key(&mut self) {
-        let current = self.keys.key(Holder::Controller);
-        for machine in self.machines.iter_mut().flatten() {
-            machine.controller_key = machine.controller_key.and(Some(current));
-        }
-        self.running().into_iter().for_each(|slot| self.refresh_keys(slot));
     }
 }

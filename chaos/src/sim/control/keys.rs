@@ -71,6 +71,11 @@ impl Key {
         Holder::ALL.get(usize::from(self.0[0])).copied()
     }
 
+    /// Returns the key's name, which is also its id.
+    pub(super) fn name(self) -> Option<String> {
+        Some(format!("{:?}-{}", self.holder()?, self.0[1]))
+    }
+
     pub(super) fn sign(self, body: Bytes) -> Signed {
         Signed { signature: trust::sign(&self.0, &body), key: self.0, body }
     }
@@ -124,7 +129,11 @@ impl KeyList {
         let mut grants = Grants::default();
         for holder in Holder::ALL {
             let Key(current) = self.key(holder);
-            let name = |rotation| format!("{holder:?}-{rotation}");
+            let name = |rotation| {
+                let mut key = current;
+                key[1] = rotation;
+                Key(key).name().unwrap_or_default()
+            };
             grants.listed.insert(name(current[1]), name(current[1]));
             for rotation in 0..current[1] {
                 let kept = self.kept.iter().filter(|(key, _)| key[..2] == [current[0], rotation]);
@@ -146,6 +155,11 @@ impl KeyList {
     /// Whether a record has an unauthorized signature. As ground truth, this does not use [`authority`].
     pub(super) fn revokes(&self, record: &ChannelRecord) -> bool {
         record.chain.iter().any(|signed| self.revokes_directive(signed))
+    }
+
+    /// Whether a record is revoked, and no controller can sign it again.
+    pub(super) fn ends(&self, record: &ChannelRecord) -> bool {
+        self.revokes(record) && !self.needs_countersignature(record)
     }
 
     /// Whether a record is revoked, and would not be with the signatures of the current `controller.key`.

@@ -33,6 +33,7 @@ mod observer;
 mod overload;
 mod process;
 mod proposal;
+mod revocation;
 #[cfg(test)]
 mod script;
 mod search;

@@ -91,13 +91,16 @@ impl Observer {
         });
     }
 
-    /// Marks the kill records that a new key list no longer authorises.
-    pub(super) fn mark_revoked(&mut self, at: Time, keys: &KeyList) {
-        for kill in &mut self.timeline.kills {
+    /// Marks the kill records that a new key list no longer authorises. Returns those that disabled a rule.
+    pub(super) fn mark_revoked(&mut self, at: Time, keys: &KeyList) -> Vec<Digest> {
+        let mut lifted = Vec::new();
+        for kill in self.timeline.kills.iter_mut().filter(|kill| kill.revoked_at.is_none()) {
             if self.signers.get(&kill.id).is_some_and(|key| !keys.authorises(key, &kill.id)) {
-                kill.revoked_at.get_or_insert(at);
+                kill.revoked_at = Some(at);
+                lifted.extend(kill.disables.then_some(kill.id));
             }
         }
+        lifted
     }
 }
 

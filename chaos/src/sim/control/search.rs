@@ -58,6 +58,7 @@ pub(super) fn faults(bug: Bug) -> &'static [Fault] {
         }
         Bug::WaitForever | Bug::CanaryNotReplaced | Bug::BakeWithoutCanary => &[Fault::ScaleIn],
         Bug::EmptiedEtcdNotRefilled => &[Fault::EtcdEmptied],
+        Bug::RevocationNotChecked => &[Fault::RevokeKeepingLive],
         Bug::KeysNotRestored => &[Fault::RevokeKeepingLive, Fault::LoseDisks],
         Bug::KillsNotRestored
         | Bug::ContentNotRestored

@@ -67,6 +67,7 @@ fn responses(count: usize) -> Responses {
         generation_floor: 0,
         needs_approval: false,
         revoked_publishers: Default::default(),
+        signed_by: Default::default(),
         restored: false,
         channel: HUNT.to_owned(),
         generation: 7,

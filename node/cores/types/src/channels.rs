@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::problem::Problem;
 use crate::requests::ServiceStats;
-use crate::signers::Authorship;
 pub use crate::signers::Signer;
+use crate::signers::{Authorship, SignedBy};
 
 /// `GET /v1/channels`: every channel of the cluster that is not deleted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +62,9 @@ pub struct Channel {
     /// The name of the publisher's key, for those of `versions` whose publisher is revoked.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub revoked_publishers: BTreeMap<String, String>,
+    /// The signers of [`Channel::signed_records`] and of `versions`, as far as the node knows them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub signed_by: SignedBy,
     /// Whether the channel was deleted. The next change creates it again.
     #[serde(default)]
     pub deleted: bool,
@@ -201,6 +204,7 @@ impl Channel {
             has_bridge: false,
             needs_approval: false,
             revoked_publishers: BTreeMap::new(),
+            signed_by: SignedBy::new(),
             revoked: false,
             line: rollback_history,
             withdrawn,

@@ -8,7 +8,7 @@ use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 use crate::duration;
-use crate::signers::Signer;
+use crate::signers::{SignedBy, Signer};
 
 /// All kill switches, and the names that can be disabled.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -98,6 +98,9 @@ pub struct KillStatus {
     pub behind: Vec<String>,
     /// Digests of the signed records, which a key revocation can list to keep them valid.
     pub signed: Vec<Digest>,
+    /// The signers of those records.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub signed_by: SignedBy,
     /// The kill switch records that the next one supersedes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seen: Option<Seen>,

@@ -1,11 +1,15 @@
 //! The keys that signed versions and directives.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use cairn_bundle::key::PublicKey;
 use cairn_bundle::trust::Keyring;
+use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
+
+/// The digests of records, by the public key that signed them.
+pub type SignedBy = BTreeMap<Digest, BTreeSet<Digest>>;
 
 /// A key whose signature was verified. Displays as its name, or else as its id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,20 +1,14 @@
-//! `cairn keys add` and `cairn keys revoke`: change which keys are authorized to sign.
+//! `cairn keys add`: authorizes a key to sign. Also finds and reports the entries of a key list.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use cairn_cli::executor::runtime;
-use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
-use cairn_client::Client;
 use cairn_client::keys::to_failure;
 use cairn_merkle::Digest;
 use cairn_ruleset::limits::NAME_BYTES_MAX;
-use cairn_ruleset::trust::{KeyEntry, Keyring, Role, TrustError};
+use cairn_ruleset::trust::{KeyEntry, Keyring, Role};
 use cairn_trust::directory::{self, Change};
-use cairn_types::channels::{Channel, Channels};
-use cairn_types::kills::Kills;
-use cairn_types::status::Status;
 use cairn_types::suggest;
 use serde::Serialize;
 
@@ -62,31 +56,6 @@ pub(super) struct AddArgs {
     out: Option<PathBuf>,
     #[command(flatten)]
     root: RootFiles,
-}
-
-const REVOKE: &str = "Examples:
-  cairn keys revoke keys/ alice --keep-live                 # keep live versions valid
-  cairn keys revoke keys/ alice --keep 7c1e…                # keep one digest valid
-  cairn keys revoke keys/ 697d954fb927b78f117d79992f2d011f  # revoke a key by its ID";
-
-/// Revoke a key; its signatures are rejected, except those that you keep
-#[derive(Debug, clap::Args)]
-#[command(before_help = REVOKE)]
-pub(super) struct RevokeArgs {
-    /// Key directory
-    dir: PathBuf,
-    /// Name or ID of the key; for a key that is already revoked, this adds to what is kept
-    key: String,
-    /// Digest of a bundle or directive that stays valid (repeatable)
-    #[arg(long, value_name = "DIGEST")]
-    keep: Vec<Digest>,
-    /// Keep the live versions and rollback targets of all channels valid
-    #[arg(long)]
-    keep_live: bool,
-    #[command(flatten)]
-    root: RootFiles,
-    #[command(flatten)]
-    node: NodeArgs,
 }
 
 #[derive(Serialize)]
@@ -164,73 +133,6 @@ pub(super) fn add(args: &AddArgs, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-pub(super) fn revoke(args: &RevokeArgs, format: Format) -> Result<Exit, Failure> {
-    let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
-    let entry = resolve(change.keyring(), &args.key)?;
-    let (id, mut keep) = (entry.key.id(), args.keep.clone());
-    if args.keep_live {
-        keep.extend(runtime()?.block_on(live_digests(
-            args,
-            change.keyring().cluster(),
-            &entry.roles,
-        ))?);
-    }
-    let mut draft = change.keyring().draft();
-    draft.revoke(id, &keep).map_err(|error| revoke_failure(&error))?;
-    let root = change.root(&args.root.files).map_err(|error| to_failure(&error))?;
-    let keyring = change.commit(&draft, &root).map_err(|error| to_failure(&error))?;
-    let revoked = keyring.revoked().iter().find(|revoked| revoked.entry.key.id() == id);
-    let Some(revoked) = revoked else { return Err(Failure::internal("the key is not revoked")) };
-    print_report(&args.dir, &keyring, &revoked.entry, Some(&revoked.valid), format)?;
-    if format == Format::Table && revoked.entry.roles == [Role::Controller] {
-        output::note(
-            "controllers with another valid controller.key re-sign the records of this key",
-        );
-    } else if format == Format::Table && revoked.valid.is_empty() {
-        output::note(
-            "nothing that it signed stays valid: if any of it is live, run this again with \
-             --keep-live before you send the list",
-        );
-    }
-    Ok(Exit::Ok)
-}
-
-/// Digests in use that a key with these roles may have signed: directives, bundles and kill switches.
-async fn live_digests(
-    args: &RevokeArgs,
-    cluster: Digest,
-    roles: &[Role],
-) -> Result<Vec<Digest>, Failure> {
-    let client = args.node.admin_client(&args.dir)?;
-    let status: Status = client.read("/v1/status").await?;
-    // The oldest agents do not report their cluster.
-    if ![cluster, Digest::default()].contains(&status.keys.cluster) {
-        let message =
-            format!("{} belongs to another cluster than {}", client.address(), args.dir.display());
-        return Err(Failure::usage(message).hint("select its fleet with --in or --addr"));
-    }
-    let mut digests = Vec::new();
-    for channel in all_channels(&client).await? {
-        if roles.iter().any(|role| *role != Role::Publisher) {
-            digests.extend(channel.signed_records());
-        }
-        if roles.contains(&Role::Publisher) {
-            digests.extend(channel.versions.iter().map(|version| version.digest));
-        }
-    }
-    if roles.iter().any(|role| *role != Role::Publisher) {
-        // Kill switches must stay valid, also on a node that restarts.
-        let known: Kills = client.read("/v1/kills").await?;
-        digests.extend(known.kills.into_iter().flat_map(|kill| kill.signed));
-    }
-    Ok(digests)
-}
-
-/// The record of every channel of the cluster.
-async fn all_channels(client: &Client) -> Result<Vec<Channel>, Failure> {
-    Ok(client.read::<Channels>("/v1/channels?deleted=true").await?.channels)
-}
-
 /// Looks up an active or revoked key by name or ID.
 pub(super) fn resolve(keyring: &Keyring, key: &str) -> Result<KeyEntry, Failure> {
     let revoked = keyring.revoked().iter().map(|revoked| &revoked.entry);
@@ -244,7 +146,7 @@ pub(super) fn resolve(keyring: &Keyring, key: &str) -> Result<KeyEntry, Failure>
     })
 }
 
-fn print_report(
+pub(super) fn print_report(
     dir: &Path,
     keyring: &Keyring,
     entry: &KeyEntry,
@@ -274,11 +176,6 @@ fn print_report(
             Ok(())
         }
     }
-}
-
-fn revoke_failure(error: &TrustError) -> Failure {
-    Failure::new(Exit::Findings, error.to_string())
-        .hint("keep fewer digests, or create a new cluster")
 }
 
 pub(super) fn name(text: &str) -> Result<String, String> {

@@ -13,6 +13,7 @@ mod approval;
 mod list;
 mod new;
 mod pull;
+mod revoke;
 mod root;
 mod secret;
 mod secret_hosts;
@@ -34,8 +35,8 @@ const EXAMPLES: &str = "Examples:
   cairn keys add keys/ alice --role publisher --public alice.pub
   # sign a policy for a bridge
   cairn keys allow keys/ bridge --channel hunt/prod --out bridge/bridge.policy
-  # revoke a key, but keep live versions valid
-  cairn keys revoke keys/ alice --keep-live
+  # revoke a key; what is live stays
+  cairn keys revoke keys/ alice
   # distribute the key list to running agents
   cairn keys send keys/";
 
@@ -56,7 +57,7 @@ enum Action {
     Allow(allow::AllowArgs),
     Holder(approval::HolderArgs),
     Approval(approval::ApprovalArgs),
-    Revoke(list::RevokeArgs),
+    Revoke(revoke::RevokeArgs),
     Root(root::RootArgs),
     Secret(secret::SecretArgs),
     Pull(pull::PullArgs),
@@ -73,7 +74,7 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Action::Allow(args) => allow::run(args, format),
         Action::Holder(args) => approval::holder(args, format),
         Action::Approval(args) => approval::rule(args, format),
-        Action::Revoke(args) => list::revoke(args, format),
+        Action::Revoke(args) => revoke::run(args, format),
         Action::Root(args) => root::run(args, format),
         Action::Secret(args) => secret::run(args, format),
         Action::Pull(args) => pull::run(args, format),

@@ -8,9 +8,9 @@ use cairn_cli::flags::NodeArgs;
 use cairn_cli::output;
 use cairn_client::Client;
 use cairn_client::keys::to_failure;
-use cairn_control::records::key_list::{Grants, Loss, losses};
+use cairn_control::records::key_list::{Grants, Loss, losses, relaxed_rules};
 use cairn_ruleset::trust::{Keyring, SignedKeyList, Succession, succession};
-use cairn_trust::directory::Change;
+use cairn_trust::directory::{Change, History};
 use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 use hyper::Method;
@@ -48,14 +48,22 @@ pub(super) fn run(args: &PullArgs, format: Format) -> Result<Exit, Failure> {
     let change = Change::begin(&args.dir).map_err(|error| to_failure(&error))?;
     let own = change.keyring().clone();
     let client = args.node.admin_client(&args.dir)?;
-    let fleet = runtime()?.block_on(fetch(&client, &own))?;
+    let fleet = runtime()?.block_on(async {
+        if client.read::<Status>("/v1/status").await?.may_lack_records() {
+            output::note(
+                "warning: this agent has not heard from its fleet, which may have a newer list",
+            );
+        }
+        fetch(&client, &own).await?
+    })?;
     let is_behind = match succession(&own, fleet.signed()) {
         Succession::Refused(refusal) => {
             return Err(Failure::new(Exit::Findings, refusal.to_string()).hint(refusal.hint()));
         }
         other => matches!(other, Succession::Accept(_)),
     };
-    let is_replaced = is_behind || !lacks(&own, &fleet).is_empty();
+    let is_edited = History::read(&args.dir, &own).contains(&fleet);
+    let is_replaced = is_behind || (!is_edited && !lacks(&own, &fleet).is_empty());
     let mut report = Report {
         dir: args.dir.display().to_string(),
         serial: if is_replaced { fleet.list().serial } else { own.list().serial },
@@ -93,21 +101,20 @@ pub(super) fn run(args: &PullArgs, format: Format) -> Result<Exit, Failure> {
     Ok(Exit::Ok)
 }
 
-async fn fetch(client: &Client, own: &Keyring) -> Result<Keyring, Failure> {
+/// Reads the key list in effect. The inner error means that it is not a list of `own`'s cluster.
+pub(super) async fn fetch(
+    client: &Client,
+    own: &Keyring,
+) -> Result<Result<Keyring, Failure>, Failure> {
     let response = client.send(Method::GET, "/v1/keys", &[], Bytes::new()).await?;
-    if client.read::<Status>("/v1/status").await?.may_lack_records() {
-        output::note(
-            "warning: this agent has not heard from its fleet, which may have a newer list",
-        );
-    }
     let list = SignedKeyList::decode(&response.success()?.body);
-    list.and_then(|list| own.open_related(&list)).map_err(|error| {
+    Ok(list.and_then(|list| own.open_related(&list)).map_err(|error| {
         Failure::usage(format!(
             "the key list of {} is not this cluster's: {error}",
             client.address()
         ))
         .hint("select its fleet with --in or --addr")
-    })
+    }))
 }
 
 /// Describes the changes of `other` that `list` lacks.
@@ -116,7 +123,7 @@ fn lacks(list: &Keyring, other: &Keyring) -> Vec<String> {
     let mut all: Vec<String> = losses.iter().map(Loss::to_string).collect();
     all.extend(other.is_former_root(&list.root()).then(|| "the new root key".to_owned()));
     let (ours, theirs) = (list.approvals(), other.approvals());
-    let rules = theirs.rules.keys().filter(|one| !ours.rules.contains_key(*one));
+    let rules = relaxed_rules(theirs, ours).into_iter();
     all.extend(rules.map(|channel| format!("the approval rule of {channel}")));
     let holders = theirs.holders.iter().filter(|(key, _)| !ours.holders.contains_key(key));
     let holders = holders.filter_map(|(key, _)| list.entry(*key));

@@ -11,17 +11,18 @@ use cairn_cli::output;
 use cairn_client::Client;
 use cairn_client::keys::to_failure;
 use cairn_control::admission::approval::enforcement;
-use cairn_trust::directory;
+use cairn_control::records::key_list::relaxed_rules;
+use cairn_ruleset::trust::{Keyring, Succession, succession};
+use cairn_trust::directory::{self, History};
 use cairn_types::channels::{Channel, Channels};
 use cairn_types::durability::StateKind;
 use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::kills::Kills;
-use cairn_types::status::Status;
 use cairn_types::text::sanitize;
 use hyper::Method;
 use serde::Serialize;
 
-use super::{Exit, Failure, Format};
+use super::{Exit, Failure, Format, pull};
 
 const EXAMPLES: &str = "Example:
   cairn keys send keys/  send the list to one agent, which gossips it to the others";
@@ -35,7 +36,8 @@ const COUNTERSIGN_TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) struct SendArgs {
     /// Directory that contains the new keys.list
     dir: PathBuf,
-    /// After `keys root --replace`: drop the keys and revocations that a stolen root key has signed
+    /// For a stolen key: end the kill switches and releases that the list does not keep; after `keys root
+    /// --replace`, also drop the changes of a stolen root key
     #[arg(long)]
     discard: bool,
     #[command(flatten)]
@@ -52,23 +54,21 @@ struct Report {
 
 pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
     let keyring = directory::open_with(&args.dir, None).map_err(|error| to_failure(&error))?;
-    let serial = keyring.list().serial;
+    let (serial, history) = (keyring.list().serial, History::read(&args.dir, &keyring));
     let list = Bytes::from(keyring.signed().encode());
     let client = args.node.admin_client(&args.dir)?;
     let Report { response, durable } = runtime()?.block_on(async {
         let has_rules = !keyring.approvals().rules.is_empty();
+        // The agent refuses another cluster's list itself, and reports that in its status.
+        if let Ok(fleet) = pull::fetch(&client, &keyring).await? {
+            check_rules(args, &fleet, &keyring, &history)?;
+        }
         let kills = client.read::<Kills>("/v1/kills").await.ok();
-        let before = client.read::<Status>("/v1/status").await.map(|status| status.keys.approval);
-        let path = if args.discard { "/v1/keys?discard=true" } else { "/v1/keys" };
+        let discarded = history.discarded().collect::<Vec<_>>().join(",");
+        let path = format!("/v1/keys?discard={}&discard_keys={discarded}", args.discard);
         let headers = [("content-type", "application/octet-stream".to_owned())];
         let response: KeysResponse =
-            client.send(Method::POST, path, &headers, list).await?.decode()?;
-        if response.result == KeyListOutcome::Taken {
-            let is_removed = |channel: &&String| !keyring.approvals().rules.contains_key(*channel);
-            for channel in before.iter().flatten().filter(is_removed) {
-                output::note(&format!("warning: this list removes the approval rule of {channel}"));
-            }
-        }
+            client.send(Method::POST, &path, &headers, list).await?.decode()?;
         let durable = durable::confirm(&client, StateKind::Keys).await;
         warn_revoked(&client, kills).await;
         if has_rules && let Ok(status) = client.read("/v1/status").await {
@@ -99,6 +99,38 @@ pub(super) fn run(args: &SendArgs, format: Format) -> Result<Exit, Failure> {
         Format::Table => output::line(&format!("key list {serial} {outcome}")),
     }
     Ok(Exit::Ok)
+}
+
+/// Refuses a list that relaxes an approval rule, unless it was edited from the fleet's. The agent cannot tell that.
+fn check_rules(
+    args: &SendArgs,
+    fleet: &Keyring,
+    own: &Keyring,
+    history: &History,
+) -> Result<(), Failure> {
+    let has_new_root = own.root() != fleet.root();
+    let relaxed = Vec::from_iter(relaxed_rules(fleet.approvals(), own.approvals()));
+    if relaxed.is_empty()
+        || history.contains(fleet)
+        || (args.discard && has_new_root)
+        || !matches!(succession(fleet, own.signed()), Succession::Accept(_))
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "key list {} would remove or relax the approval rule of {}",
+        own.list().serial,
+        sanitize(&relaxed.join(", "))
+    );
+    let mut hint = format!(
+        "it was not edited from the fleet's list: run `cairn keys pull {}` and repeat your change, \
+         or add the rule with `cairn keys approval`",
+        args.dir.display()
+    );
+    if has_new_root {
+        hint.push_str("; if a stolen root key made the rule, add --discard");
+    }
+    Err(Failure::new(Exit::Conflict, message).hint(hint))
 }
 
 /// Warns about the records and kill switches that the new list no longer authorizes. The list is already in

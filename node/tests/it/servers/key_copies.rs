@@ -7,7 +7,7 @@ use cairn_harness::slot;
 use serde_json::{Value, json};
 
 use super::keys::{Keys, start};
-use crate::cairn;
+use crate::{HUNT, cairn};
 
 /// Returns keys with `leaver`, and a directory `copy` with the same list.
 fn with_copy() -> Keys {
@@ -51,6 +51,85 @@ fn an_outdated_copy_is_refused_until_it_is_pulled() {
     cli.ok("send copy");
     assert_eq!(cli.json("pull keys")["received"], json!(["the key `bob`"]));
     assert_eq!(lost(&agent.cli), Vec::<Value>::new());
+}
+
+/// Returns the disabled rules, and whether the channel's record is revoked.
+fn decisions(cli: &Cli) -> (Vec<Value>, bool) {
+    let kills = cli.json("kill")["kills"].as_array().cloned().unwrap_or_default();
+    let disabled = kills.iter().filter(|kill| kill["off"] == true).map(|kill| kill["rule"].clone());
+    let findings = cli.json("status")["findings"].to_string();
+    (disabled.collect(), findings.contains("revoked_record"))
+}
+
+#[test]
+fn a_list_ends_live_decisions_only_with_discard() {
+    let _slot = slot::take();
+    let keys = Keys::new();
+    keys.cli().ok("keys add keys leaver --role operator --out leaver/operator.key");
+    keys.cli().ok("keys add keys thief --role operator --out thief/operator.key");
+    keys.copy_for_agent("agent");
+    let agent = start(&keys, "agent");
+    let (cli, offline) = (&agent.cli, keys.cli());
+    let (leaver, thief) = (cli.keys("leaver"), cli.keys("thief"));
+    let kill = |cli: &Cli, rule: &str| cli.ok(&format!("kill {rule} --unchecked --reason test"));
+    cli.ok(&["publish", HUNT, "--version", "1.0.0", "--keys", "keys"]);
+    leaver.ok("rollout 1.0.0 --reason test");
+    kill(&leaver, "first --for 1h");
+
+    // The refusal of an offline revocation prints the flags that keep the decisions.
+    offline.ok("keys revoke keys leaver");
+    let refusal = cli.run("keys send keys").exits(7).stderr;
+    assert!(refusal.contains("`first` on hunt/prod, the release on hunt/prod"), "{refusal}");
+    let flags = refusal.split_once("offline, add ").unwrap().1.split_once(')').unwrap().0;
+    offline.ok(&format!("keys revoke keys leaver {flags}"));
+    // The key goes on signing, which cannot block its revocation.
+    kill(&leaver, "second");
+    cli.fails(7, "keys send keys", &["it would end the kill switch of `second`", "--discard"]);
+    cli.run("keys send keys --discard").ok().prints(&["`second` on hunt/prod is enabled again"]);
+    assert_eq!(decisions(cli), (vec![json!("first")], false));
+
+    // The flag of `revoke` is enough, and covers no other key.
+    offline.ok("keys revoke keys thief --discard");
+    kill(&thief, "third");
+    kill(&cli.keys("keys"), "fourth");
+    offline.ok("keys revoke keys operator");
+    cli.fails(7, "keys send keys", &["it would end the kill switch of `fourth`"]);
+    cli.ok("keys revoke keys operator");
+    cli.ok("keys send keys");
+    assert_eq!(decisions(cli), (vec![json!("first"), json!("fourth")], false));
+
+    // A key can be discarded later, and a repeated revocation does not undo that.
+    for flags in ["--discard", ""] {
+        cli.ok(&format!("keys revoke keys leaver {flags}"));
+        cli.ok("keys send keys");
+        assert_eq!(decisions(cli), (vec![json!("fourth")], true));
+    }
+}
+
+#[test]
+fn an_approval_rule_is_removed_only_on_purpose() {
+    let _slot = slot::take();
+    let keys = with_copy();
+    let agent = start(&keys, "agent");
+    let cli = &agent.cli.arg("keys");
+    let rules = || agent.cli.json("status")["keys"]["approval"].to_string();
+    cli.ok("approval keys --channel hunt/prod");
+    cli.ok("send keys");
+    // Even a history that has the fleet's list does not make it an ancestor of the copy's.
+    fs::copy(keys.path("keys/keys.history"), keys.path("copy/keys.history")).unwrap();
+    for name in ["bob", "carol"] {
+        cli.ok(&format!("add copy {name} --role operator --out {name}/operator.key"));
+    }
+    for send in ["send copy", "send copy --discard"] {
+        cli.fails(7, send, &["the approval rule of hunt/prod", "keys pull"]);
+    }
+    assert!(rules().contains("hunt/prod"));
+
+    cli.ok("pull copy");
+    cli.ok("approval copy --channel hunt/prod --off");
+    assert_eq!(cli.json("pull copy")["ahead"], true);
+    cli.ok("send copy");
+    assert!(!rules().contains("hunt/prod"));
 }
 
 #[test]

@@ -116,7 +116,7 @@ fn user_key_is_added_by_public_key_and_revoked_permanently() {
     assert_eq!(revoked["valid"], serde_json::json!([digest]));
     keys.fails(2, "revoke keys c1", &["no key is called `c1`"]);
     let id = keys.json("revoke keys ci")["key"]["id"].as_str().unwrap().to_owned();
-    assert!(keys.ok(&["revoke", "keys", &id]).contains("nothing that it signed stays valid"));
+    assert!(keys.ok(&["revoke", "keys", &id]).contains("cannot ask the fleet what is live"));
     let listed = keys.keyring();
     assert!(listed.list().entries.iter().all(|entry| !["alice", "ci"].contains(&&*entry.name)));
     let again = ["add", "keys", "al", "--role", "publisher", "--public", "alice/publisher.pub"];
@@ -296,8 +296,8 @@ fn running_agent_persists_a_new_key_list_and_keeps_its_live_version() {
     let rollout = ["rollout", "1.0.0", "--reason", "first", "--addr", addr, "--keys", "keys"];
     keys.cli().ok(&rollout);
 
-    // `--keep-live` keeps the live version valid without naming its digest.
-    let revoked = keys.json(&["revoke", "keys", "publisher", "--keep-live", "--addr", addr]);
+    // The live version stays valid, and the list names nothing that another key has signed.
+    let revoked = keys.json(&["revoke", "keys", "publisher", "--addr", addr]);
     assert_eq!(revoked["valid"], serde_json::json!([published["digest"]]), "{revoked}");
     keys.ok("add keys ci --role publisher --out ci/publisher.key");
     assert_eq!(publish("ci", "1.1.0").code(), Some(3), "the agent does not have the key yet");

@@ -292,7 +292,7 @@ fn disabled_rule_is_reported_by_every_interface_until_unkill() {
     // A kill switch survives the revocation of its signer's key.
     agent.exec("kill drop --reason again", 0, &[]);
     let keys = agent.home.join("keys").display().to_string();
-    agent.exec(&["keys", "revoke", &keys, "operator", "--keep-live"], 0, &["is revoked"]);
+    agent.exec(&["keys", "revoke", &keys, "operator"], 0, &["is revoked"]);
     agent.exec(&["keys", "send", &keys], 0, &["is in effect"]);
     agent.restart().expect(&["cheer"], &["drop"]);
 }

@@ -142,7 +142,7 @@ fn kubernetes_files_are_repeatable_and_belong_to_one_fleet() {
     assert_eq!(contents(home.path()), complete);
 
     cli.ok("keys add keys next --role controller --out next.key");
-    cli.ok("keys revoke keys controller");
+    cli.ok("keys revoke keys controller --discard");
     setup.fails(7, "staging", &["controller.key is revoked"]);
 }
 

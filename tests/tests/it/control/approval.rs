@@ -125,8 +125,8 @@ async fn rule_outlasts_key_rotation_and_exempts_only_named_bridges() -> Result<(
 
     cluster.release(STAGING, "3.0.0").await?;
     cluster.add_key("laptop", "operator", "--holder alice").await?;
-    cluster.revoke(0, "publisher", "--keep-live").await?;
-    cluster.revoke(0, "operator", "").await?;
+    cluster.revoke(0, "publisher", "").await?;
+    cluster.revoke(0, "operator", "--discard").await?;
     cluster.stop(0).await?;
     cluster.start(0).await?;
     let alice = cluster.cli(0)?.channel(PROD).keys("laptop");

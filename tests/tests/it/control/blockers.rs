@@ -102,7 +102,7 @@ async fn revoked_record_is_a_blocker_until_it_is_superseded() -> Result<()> {
     start(&mut cluster, &[]).await?;
     cluster.cli(0)?.keys("leaked").ok("rollout 1.0.0 --reason test").await?;
 
-    cluster.revoke(0, "leaked", "").await?;
+    cluster.revoke(0, "leaked", "--discard").await?;
     let blocker = cluster.await_blocker("revoked_record").await?;
     ensure!(blocker["channel"] == PROD, "{blocker}");
 

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use cairn_harness::slot;
 use cairn_tests::fleet::Role;
 
-use super::fixture::{Cluster, PROD, eventually};
+use super::fixture::{Cluster, PROD, eventually, exit};
 
 /// Ways to supersede a revoked record: channel, key directory, command and resulting version.
 const CASES: [(&str, &str, &str, &str); 6] = [
@@ -31,7 +31,7 @@ async fn revoked_releases() -> Result<(Cluster, Vec<u64>)> {
         cluster.cli(0)?.keys("leaked").channel(channel).ok("rollout 2.0.0 --reason test").await?;
         generations.push(cluster.generation(channel).await?);
     }
-    cluster.revoke(0, "leaked", "").await?;
+    cluster.revoke(0, "leaked", "--discard").await?;
     Ok((cluster, generations))
 }
 
@@ -108,7 +108,7 @@ async fn rollout_goes_live_under_a_new_root() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keep_live_covers_channels_that_the_queried_agent_does_not_serve() -> Result<()> {
+async fn a_revocation_keeps_channels_that_the_queried_agent_does_not_serve() -> Result<()> {
     let _slot = slot::take();
     const STAGING: &str = "hunt/staging";
     let mut cluster = Cluster::embedded().await?;
@@ -119,9 +119,11 @@ async fn keep_live_covers_channels_that_the_queried_agent_does_not_serve() -> Re
     let pipeline = cluster.cli(0)?.keys("pipeline");
     pipeline.channel(PROD).ok("rollout 1.0.0 --reason test").await?;
     pipeline.channel(STAGING).ok("rollout 2.0.0 --reason test").await?;
+    pipeline.channel(PROD).ok("kill pay --reason test").await?;
     cluster.await_convergence().await?;
 
-    cluster.revoke(1, "pipeline", "--keep-live").await?;
+    cluster.revoke(1, "pipeline", "").await?;
+    pipeline.channel(PROD).exits(exit::USAGE, "unkill pay --reason test").await?;
 
     // A new host has no last good version: it serves only what still verifies.
     cluster.add_agent(&[PROD, STAGING], &[]).await?;
@@ -129,6 +131,10 @@ async fn keep_live_covers_channels_that_the_queried_agent_does_not_serve() -> Re
     cluster.await_version(2, PROD, "1.0.0").await?;
     let record = cluster.record(PROD).await?;
     ensure!(record["revoked"] != true, "{record}");
+    cluster.add_agent(&[PROD], &[]).await?;
+    cluster.await_version(3, PROD, "1.0.0").await?;
+    let fired = cluster.fired_rules(3).await?;
+    ensure!(fired.is_empty(), "the new host fires {fired:?}");
     Ok(())
 }
 
@@ -145,7 +151,7 @@ async fn revoke_publisher(cluster: &mut Cluster) -> Result<()> {
             cluster.release(PROD, version).await?;
         }
     }
-    cluster.revoke(0, "leaver", "").await
+    cluster.revoke(0, "leaver", "--discard").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -188,7 +194,7 @@ async fn a_revocation_keeps_the_rollback_targets_that_the_record_does_not_refere
         cluster.cli(0)?.keys("leaver").ok(&format!("publish {folder} --version {version}")).await?;
         cluster.release(PROD, &version).await?;
     }
-    cluster.revoke(0, "leaver", "").await?;
+    cluster.revoke(0, "leaver", "--discard").await?;
     cluster.add_agent(&[PROD], &[]).await?;
     cluster.await_convergence().await?;
     cluster.cli(0)?.ok("rollback --to 1.0.0 --reason test").await?;

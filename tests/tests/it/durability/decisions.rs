@@ -56,7 +56,7 @@ impl Decisions {
             let report = cli.json(&format!("{command} --reason test")).await?;
             ensure!(report["durable"] == true, "{command}: {report}");
         }
-        cluster.revoke(0, "leaked", "").await?;
+        cluster.revoke(0, "leaked", "--discard").await?;
         let decisions = Decisions::read_when_durable(cluster).await?;
         ensure!(items(&decisions.history).len() == 6, "{decisions:?}");
         Ok(decisions)

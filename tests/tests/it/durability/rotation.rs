@@ -46,7 +46,7 @@ async fn controller_key_is_rotated_in_the_middle_of_a_rollout() -> Result<()> {
     await_signer(&cluster, PROD, "controller").await?;
     let new_key = cluster.path("controller-2/controller.key");
     std::fs::rename(new_key, cluster.path("trust-controller/controller.key"))?;
-    cluster.revoke(0, "controller", "").await?;
+    cluster.revoke(0, "controller", "--discard").await?;
 
     cluster.await_live(PROD, "2.0.0").await?;
     cluster.add(Role::SeedsOnly, &[PROD, DONE], &[]).await?;

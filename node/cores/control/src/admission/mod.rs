@@ -9,10 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gossip::directive::{Kind, ROLLBACK, Target};
 use cairn_gossip::rollout::PLAN_SPAN;
-use cairn_gossip::{ChannelRecord, Directive, SignedDirective, Verify};
+use cairn_gossip::{BundleRef, ChannelRecord, Directive, SignedDirective, Verify};
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Rollback};
 use cairn_types::problem::Problem;
+use cairn_types::signers::SignedBy;
 use cairn_types::suggest;
 use cairn_types::text::name_list;
 
@@ -121,14 +122,38 @@ impl ChannelView {
     /// # Errors
     /// 500 if the record does not decode.
     pub fn view(&self) -> Result<Channel, Problem> {
+        let channel = Channel::of(&self.channel, self.record.as_ref())?;
         Ok(Channel {
             reads_optional_on_stall: true,
+            signed_by: self.signed_by(&channel.versions),
             revoked: self.revoked,
             generation_floor: self.floor,
             restored: self.restored,
             rollbacks: self.rollbacks.clone(),
-            ..Channel::of(&self.channel, self.record.as_ref())?
+            ..channel
         })
+    }
+
+    /// Returns the signers of the record's directives, of their plans and policies, and of `versions`.
+    fn signed_by(&self, versions: &[BundleRef]) -> SignedBy {
+        let mut all = SignedBy::new();
+        let mut add = |key, digest| all.entry(Digest(key)).or_default().insert(digest);
+        for step in self.record.iter().flat_map(|record| &record.chain) {
+            let plan = Directive::decode(&step.body).ok().and_then(|directive| directive.plan);
+            let decision = plan.as_deref().unwrap_or(step);
+            add(step.key, step.digest());
+            add(decision.key, decision.digest());
+            if let Ok(Directive { delegation: Some(proof), .. }) = Directive::decode(&decision.body)
+            {
+                add(proof.policy.key, Digest::of(&proof.policy.body));
+            }
+        }
+        for version in versions {
+            if let Some(key) = self.publishers.get(&version.version) {
+                add(*key, version.digest);
+            }
+        }
+        all
     }
 
     /// Returns the record that results from a proposal. `stored` is the coordinator's unverified record, or
@@ -318,5 +343,7 @@ fn predecessor<'a>(
     }
 }
 
+#[cfg(test)]
+mod revocation_tests;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use cairn_bundle::trust::{KeyEntry, Keyring, REVOKED_MAX};
+use cairn_bundle::trust::{Approvals, KeyEntry, Keyring, REVOKED_MAX, Role};
 use cairn_merkle::Digest;
 
 /// The keys of a list, by id.
@@ -18,8 +18,47 @@ pub struct Grants {
     pub serial: u64,
     /// The name of each authorized key.
     pub listed: BTreeMap<String, String>,
+    /// The rights of each authorized key.
+    pub rights: BTreeMap<String, Rights>,
     /// The name of each revoked key, and the records that stay valid.
     pub revoked: BTreeMap<String, (String, BTreeSet<Digest>)>,
+}
+
+/// A key's roles and scopes, which never change.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rights {
+    roles: Vec<Role>,
+    channels: Option<Vec<String>>,
+    rulesets: Option<Vec<String>>,
+}
+
+impl Grants {
+    /// Returns whether a key's signature of the record with this digest is valid.
+    pub fn accepts(&self, key: &str, digest: &Digest) -> bool {
+        self.listed.contains_key(key)
+            || self.revoked.get(key).is_some_and(|(_, kept)| kept.contains(digest))
+    }
+
+    /// Returns the name of a listed or revoked key.
+    pub fn name(&self, key: &str) -> Option<&str> {
+        self.listed.get(key).or(self.revoked.get(key).map(|(name, _)| name)).map(String::as_str)
+    }
+
+    /// Treats a key as revoked without kept records, so that a later list loses nothing by dropping them.
+    pub fn discard(&mut self, key: &str) {
+        if let Some(name) = self.name(key).map(str::to_owned) {
+            self.listed.remove(key);
+            self.rights.remove(key);
+            self.revoked.insert(key.to_owned(), (name, BTreeSet::new()));
+        }
+    }
+
+    /// Returns whether `next` revokes a key that can sign kill switches or directives.
+    pub fn loses_decider(&self, next: &Grants) -> bool {
+        let revoked = self.rights.iter().filter(|(key, _)| next.revoked.contains_key(*key));
+        let mut roles = revoked.flat_map(|(_, rights)| &rights.roles);
+        roles.any(|role| matches!(role, Role::Operator | Role::Bridge))
+    }
 }
 
 impl From<&Keyring> for Grants {
@@ -28,10 +67,16 @@ impl From<&Keyring> for Grants {
         let revoked = keyring.revoked().iter().map(|one| {
             (id(&one.entry), (one.entry.name.clone(), one.valid.iter().copied().collect()))
         });
+        let rights = |entry: &KeyEntry| Rights {
+            roles: entry.roles.clone(),
+            channels: keyring.scope(entry.key.id()).map(<[_]>::to_vec),
+            rulesets: keyring.rulesets(entry.key.id()).map(<[_]>::to_vec),
+        };
         Grants {
             root: keyring.root().id().to_string(),
             serial: keyring.list().serial,
             listed: keyring.list().entries.iter().map(|one| (id(one), one.name.clone())).collect(),
+            rights: keyring.list().entries.iter().map(|one| (id(one), rights(one))).collect(),
             revoked: revoked.collect(),
         }
     }
@@ -43,6 +88,8 @@ pub enum Loss {
     Revocation(String),
     /// The key is neither listed nor revoked.
     Key(String),
+    /// The key has other roles or scopes, because two copies have added it.
+    Rights(String),
     /// The key is revoked, without a record that was kept valid.
     KeptRecord(String),
 }
@@ -52,6 +99,7 @@ impl fmt::Display for Loss {
         match self {
             Loss::Revocation(name) => write!(f, "the revocation of `{name}`"),
             Loss::Key(name) => write!(f, "the key `{name}`"),
+            Loss::Rights(name) => write!(f, "the roles and scope of `{name}`"),
             Loss::KeptRecord(name) => write!(f, "records that were kept when `{name}` was revoked"),
         }
     }
@@ -69,9 +117,23 @@ pub fn losses(current: &Grants, next: &Grants, is_in_use: impl Fn(&Digest) -> bo
             None if is_full && kept.is_empty() && !next.listed.contains_key(id) => None,
             None => Some(Loss::Revocation(name.clone())),
         });
-    let is_known = |id: &String| next.listed.contains_key(id) || next.revoked.contains_key(id);
-    let keys = current.listed.iter().filter(|(id, _)| !is_known(id));
-    revocations.chain(keys.map(|(_, name)| Loss::Key(name.clone()))).collect()
+    let keys = current.listed.iter().filter_map(|(id, name)| match next.rights.get(id) {
+        _ if next.name(id).is_none() => Some(Loss::Key(name.clone())),
+        Some(rights) if current.rights.get(id) != Some(rights) => Some(Loss::Rights(name.clone())),
+        _ => None,
+    });
+    revocations.chain(keys).collect()
+}
+
+/// Returns the channel patterns on which `next` lacks an approval rule of `current`, or exempts another bridge.
+/// The lists do not show whether that is intended.
+pub fn relaxed_rules<'a>(current: &'a Approvals, next: &'a Approvals) -> BTreeSet<&'a str> {
+    let is_relaxed = |channel: &&str| match (current.rule(channel), next.rule(channel)) {
+        (None, _) => false,
+        (Some(_), None) => true,
+        (Some(before), Some(after)) => after.iter().any(|bridge| !before.contains(bridge)),
+    };
+    current.rules.keys().chain(next.rules.keys()).map(String::as_str).filter(is_relaxed).collect()
 }
 
 /// The keys that some list of the current root has revoked, and that the list in effect does not revoke. A new
@@ -130,6 +192,8 @@ impl fmt::Display for LostRevocations {
 
 #[cfg(test)]
 mod tests {
+    use cairn_bundle::key::KeyId;
+
     use super::*;
 
     const KEPT: Digest = Digest([1; 32]);
@@ -164,6 +228,49 @@ mod tests {
             assert_eq!(found, Vec::from_iter(expected), "{current} to {next}");
         }
         assert_eq!(losses(&list("+a"), &list("-a"), |_| false), []);
+    }
+
+    #[test]
+    fn a_key_keeps_its_rights_until_it_is_revoked() {
+        let with = |role, channel: &str| {
+            let channels = Some(vec![channel.to_owned()]);
+            let rights = Rights { roles: vec![role], channels, rulesets: None };
+            Grants { rights: [("a".to_owned(), rights)].into(), ..list("a") }
+        };
+        let mut current = with(Role::Operator, "hunt/*");
+        assert_eq!(losses(&current, &current, |_| true), []);
+        for next in [with(Role::Operator, "hunt/prod"), with(Role::Bridge, "hunt/*")] {
+            assert_eq!(losses(&current, &next, |_| true), [Loss::Rights("a".to_owned())]);
+        }
+        assert!(current.loses_decider(&list("-a")) && !current.loses_decider(&list("a -b")));
+        assert!(!with(Role::Controller, "").loses_decider(&list("-a")));
+        current.discard("a");
+        assert_eq!(current, list("-a"));
+    }
+
+    #[test]
+    fn a_rule_is_relaxed_if_some_channel_needs_less_approval() {
+        // Each word is a rule. `+` marks one that exempts a bridge.
+        let approvals = |rules: &str| {
+            let mut all = Approvals::default();
+            for rule in rules.split_whitespace() {
+                let exempt = rule.starts_with('+').then_some(KeyId([1; 16]));
+                all.rules.insert(rule.trim_start_matches('+').to_owned(), Vec::from_iter(exempt));
+            }
+            all
+        };
+        for (current, next, expected) in [
+            ("h/a", "", Some("h/a")),
+            ("h/a", "+h/a", Some("h/a")),
+            ("h/*", "h/a", Some("h/*")),
+            ("h/*", "h/* +h/a", Some("h/a")),
+            ("h/a", "h/*", None),
+            ("+h/a", "h/a +h/b", None),
+        ] {
+            let (before, after) = (approvals(current), approvals(next));
+            let expected = BTreeSet::from_iter(expected);
+            assert_eq!(relaxed_rules(&before, &after), expected, "{current} to {next}");
+        }
     }
 
     #[test]

@@ -5,3 +5,4 @@ pub(crate) mod epoch;
 pub mod key_list;
 pub mod kill;
 pub mod receipt;
+pub mod revocation;

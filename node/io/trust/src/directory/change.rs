@@ -3,13 +3,14 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use cairn_bundle::key::SecretKey;
+use cairn_bundle::key::{KeyId, SecretKey};
 use cairn_bundle::trust::{Draft, Keyring, digest_of};
 use cairn_merkle::Digest;
 
 use super::error::{content, file};
 use super::{
-    CLUSTER_KEY, KEYS_LIST, ROOT_PUB, TrustDirError, create_key, files, open_with, read_key,
+    CLUSTER_KEY, History, KEYS_LIST, ROOT_PUB, TrustDirError, create_key, files, open_with,
+    read_key,
 };
 
 /// Maximum number of root key files in a directory, derived from the limit on root rotations.
@@ -19,6 +20,8 @@ const ROOT_FILES_MAX: usize = cairn_bundle::trust::ROOT_CHANGES_MAX + 2;
 pub struct Change {
     dir: PathBuf,
     keyring: Keyring,
+    history: History,
+    discarded: Option<KeyId>,
     _lock: File,
 }
 
@@ -29,11 +32,19 @@ impl Change {
     /// `Busy`, or as [`super::open_with`].
     pub fn begin(dir: &Path) -> Result<Change, TrustDirError> {
         let lock = files::lock(dir)?;
-        Ok(Change { dir: dir.to_owned(), keyring: open_with(dir, None)?, _lock: lock })
+        let keyring = open_with(dir, None)?;
+        let history = History::read(dir, &keyring);
+        Ok(Change { dir: dir.to_owned(), keyring, history, discarded: None, _lock: lock })
     }
 
     pub fn keyring(&self) -> &Keyring {
         &self.keyring
+    }
+
+    /// Records in the [`History`] whether this change discards the decisions of a key that it revokes.
+    pub fn set_discarded(&mut self, key: KeyId, is_discarded: bool) {
+        self.history.forget_discard(key);
+        self.discarded = is_discarded.then_some(key);
     }
 
     /// Finds the current root's secret key in `extra_files` or in the directory, or fails with `NoRoot`.
@@ -92,6 +103,8 @@ impl Change {
         let list = draft.sign(root).map_err(|error| content(&path, &error))?;
         let keyring =
             Keyring::open(&self.keyring.root(), &list).map_err(|error| content(&path, &error))?;
+        // A crash between these writes is safe: readers ignore the lines after the current list.
+        self.history.append(&self.dir, &keyring, self.discarded)?;
         files::replace(&path, &list.encode())?;
         if keyring.root() != self.keyring.root() {
             // A crash before this write is safe: the list chains from the former root to the new one.

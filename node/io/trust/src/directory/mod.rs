@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `root.pub` | everyone: the pinned root key |
 //! | `keys.list` | everyone: the key list, signed by the root key |
+//! | `keys.history` | `cairn keys send`: the lists from which `keys.list` was edited here |
 //! | `cluster.key` | every agent, to join the cluster |
 //! | `root.key` | key list changes only; keep it offline |
 //! | `root-2.key`, `root-3.key`, … | root key rotation only; store it separately |
@@ -22,6 +23,7 @@ use zeroize::Zeroizing;
 mod change;
 mod error;
 mod files;
+mod history;
 mod list;
 mod secrets;
 
@@ -30,6 +32,7 @@ use error::{content, file};
 pub use change::{Change, key_files};
 pub use error::TrustDirError;
 pub use files::{read, read_secret};
+pub use history::History;
 pub use list::open_with;
 pub(crate) use secrets::parse_secrets;
 pub use secrets::{ClusterSecrets, new_cluster_key};

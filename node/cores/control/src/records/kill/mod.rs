@@ -4,8 +4,8 @@
 //! supersedes only those: a kill wins over a concurrent unkill, as an addition wins in an observed-remove set.
 //!
 //! A register keeps at most four concurrent kills beside its latest record. A fragment's kill records its
-//! rules, so it survives a rename. Kills signed by a revoked key lapse at once, unless `--keep-live` kept
-//! them.
+//! rules, so it survives a rename. Kills signed by a revoked key lapse at once, unless the key list
+//! [keeps](super::revocation) them.
 
 mod barrier;
 mod earlier_formats;

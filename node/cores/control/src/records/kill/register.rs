@@ -6,6 +6,7 @@ use cairn_gossip::notice::Signed;
 use cairn_gossip::{Fault, Notice, NoticeInfo};
 use cairn_merkle::{Digest, decode};
 use cairn_types::kills::Seen;
+use cairn_types::signers::SignedBy;
 
 use super::record::{DOCUMENT, Kill, Record};
 
@@ -127,10 +128,19 @@ impl Register {
         seen
     }
 
-    /// Returns the digests of all signed records, which `cairn keys revoke --keep-live` keeps valid.
+    /// Returns the digests of all signed records.
     pub fn signed_digests(&self) -> Vec<Digest> {
         let expired = self.latest.expired_kill().ok().flatten();
         self.records().chain(&expired).map(Record::digest).collect()
+    }
+
+    /// Returns the same digests by their signers.
+    pub(super) fn signed_by(&self) -> SignedBy {
+        let (expired, mut all) = (self.latest.expired_kill().ok().flatten(), SignedBy::new());
+        for record in self.records().chain(&expired) {
+            all.entry(Digest(record.signed.key)).or_default().insert(record.digest());
+        }
+        all
     }
 }
 

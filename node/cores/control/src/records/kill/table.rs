@@ -94,6 +94,12 @@ impl Kills {
         disabled
     }
 
+    /// Returns the unkills and expiries that are in effect on a channel.
+    pub fn lifted(&self, channel: &str) -> impl Iterator<Item = &Kill> {
+        let kills = self.registers().map(Register::effective);
+        kills.filter(move |kill| !kill.off && kill.channel == channel)
+    }
+
     pub(crate) fn registers(&self) -> impl Iterator<Item = &Register> {
         self.entries.values().map(|entry| &entry.register)
     }
@@ -165,6 +171,7 @@ impl Kills {
                 nodes: 0,
                 behind: Vec::new(),
                 signed: register.signed_digests(),
+                signed_by: register.signed_by(),
                 seen: Some(register.seen()),
                 rules: kill.rules.clone(),
                 ignored_by: None,
