@@ -1549,6 +1549,7 @@ namespace Cairn
         public EventPublisher(string agent = null, byte replicas = 0, TimeSpan timeout = default(TimeSpan))
         {
             Rules.Check(NativeEvents.cairn_publisher_open(NativeEvents.Bytes(agent), replicas, NativeEvents.Millis(timeout), out handle));
+            lock (NativeEvents.OpenPublishers) NativeEvents.OpenPublishers.Add(handle);
         }
 
         /// <summary>Queues an event without blocking, and returns the ticket of its receipt. The payload is JSON
@@ -1606,6 +1607,7 @@ namespace Cairn
         public void Close(TimeSpan timeout)
         {
             lock (gate) gate.IsClosed = true;
+            lock (NativeEvents.OpenPublishers) NativeEvents.OpenPublishers.Remove(handle);
             using (handle) Flush(timeout);
         }
 
@@ -1752,18 +1754,24 @@ namespace Cairn
             public void Dispose() { pins.ForEach(pin => pin.Free()); }
         }
 
-        // Releasing does not wait, because it may run on the finalizer thread.
+        // Mono and .NET Framework run all finalizers at exit, before the library's own flush. At other times, the
+        // finalizer thread must not wait.
+        private static uint ReleaseTimeoutMs { get { return Environment.HasShutdownStarted ? 5000u : 0u; } }
+
+        // Holds the open publishers, because garbage collection would discard their queued events.
+        internal static readonly HashSet<Publisher> OpenPublishers = new HashSet<Publisher>();
+
         internal sealed class Publisher : SafeHandle
         {
             public Publisher() : base(IntPtr.Zero, true) { }
             public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
-            protected override bool ReleaseHandle() { return cairn_publisher_close(handle, 0) != (int)Status.Fault; }
+            protected override bool ReleaseHandle() { return cairn_publisher_close(handle, ReleaseTimeoutMs) != (int)Status.Fault; }
         }
         internal sealed class Consumer : SafeHandle
         {
             public Consumer() : base(IntPtr.Zero, true) { }
             public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
-            protected override bool ReleaseHandle() { return cairn_consumer_close(handle, 0) != (int)Status.Fault; }
+            protected override bool ReleaseHandle() { return cairn_consumer_close(handle, ReleaseTimeoutMs) != (int)Status.Fault; }
         }
 
         [StructLayout(LayoutKind.Sequential)]

@@ -158,7 +158,8 @@ type Publisher struct {
 	problem, failure error
 }
 
-// NewPublisher starts a publisher. The agent need not be running yet.
+// NewPublisher starts a publisher. The agent need not be running yet. Go has no exit handlers, so call
+// Close before main returns or calls os.Exit: queued events are lost otherwise.
 func NewPublisher(options PublisherOptions) (*Publisher, error) {
 	if options.Timeout < 0 {
 		return nil, fmt.Errorf("the timeout %s is negative", options.Timeout)

@@ -95,7 +95,7 @@
 //! feature `wasmtime` on a host that cannot map executable memory.
 //!
 //! `unsafe` is confined to `map.rs` (mapping files), `code/machine.rs` (loading machine code),
-//! `fork.rs` and `exit.rs` (installing handlers), `signals.rs` and `platform/unix.rs` (system calls) and `runner.rs` (the
+//! `fork.rs`, `exit.rs` and `events/exit.rs` (installing handlers), `signals.rs` and `platform/unix.rs` (system calls) and `runner.rs` (the
 //! address of an instance's memory).
 
 pub mod agent;

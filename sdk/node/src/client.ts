@@ -1,7 +1,9 @@
+import { readFileSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import * as http from "node:http";
 import * as https from "node:https";
 import { resolve as resolvePath } from "node:path";
+import { urlToHttpOptions } from "node:url";
 
 import { isFinalStatus, Problem } from "./link.js";
 
@@ -71,7 +73,8 @@ export interface Body extends AsyncIterable<string> {
   destroy(reason: Error): void;
 }
 
-interface Call {
+/** @internal */
+export interface Call {
   readonly path: string;
   readonly headers?: Record<string, string>;
   /** JSON to post. Without it the method is GET. */
@@ -87,6 +90,7 @@ interface Call {
 export class Client {
   readonly #address: string;
   readonly #isDirectory: boolean;
+  readonly #ca: string | undefined;
   readonly #pool: http.Agent;
   readonly #headers: Record<string, string> = {};
   #closed = false;
@@ -100,6 +104,7 @@ export class Client {
       );
     }
     this.#address = this.#isDirectory || address.startsWith("unix:") ? address : new URL(address).origin;
+    this.#ca = ca;
     this.#pool = address.startsWith("https:")
       ? new https.Agent({ keepAlive: true, ca })
       : new http.Agent({ keepAlive: true });
@@ -134,6 +139,12 @@ export class Client {
     return JSON.parse(await collect(await this.send(call))) as unknown;
   }
 
+  /** Returns the options of a request for each of the agent's addresses, as plain data. It reads files synchronously. */
+  routes(call: Call): https.RequestOptions[] {
+    const addresses = this.#isDirectory ? addressesInSync(this.#address) : [this.#address];
+    return addresses.map((address) => ({ ...this.#options(address, call), ca: this.#ca }));
+  }
+
   /** Fails the requests in flight and all later ones. */
   close(): void {
     this.#closed = true;
@@ -149,23 +160,25 @@ export class Client {
     }
   }
 
+  #options(address: string, call: Call): http.RequestOptions {
+    const isSocket = address.startsWith("unix:");
+    return {
+      ...(isSocket ? { socketPath: address.slice("unix:".length) } : urlToHttpOptions(new URL(address))),
+      method: call.body === undefined ? "GET" : "POST",
+      path: call.path,
+      headers: { ...this.#headers, ...call.headers },
+    };
+  }
+
   /** Resolves to a failure if it could not connect, so that another address may be tried. */
   #request(address: string, call: Call): Promise<http.IncomingMessage | Failure> {
     return new Promise((resolve, reject) => {
       if (this.#closed) {
         throw Failure.of("the client is closed", "unsent");
       }
-      const options = {
-        agent: this.#pool,
-        method: call.body === undefined ? "GET" : "POST",
-        path: call.path,
-        headers: { ...this.#headers, ...call.headers },
-        timeout: call.timeoutMs,
-      };
+      const options = { ...this.#options(address, call), agent: this.#pool, timeout: call.timeoutMs };
       const isSecure = address.startsWith("https:");
-      const request = address.startsWith("unix:")
-        ? http.request({ ...options, socketPath: address.slice("unix:".length) })
-        : (isSecure ? https : http).request(address, options);
+      const request = (isSecure ? https : http).request(options);
       let connected = false;
       request.on("socket", (socket) => {
         connected = request.reusedSocket || !socket.pending;
@@ -215,21 +228,44 @@ async function collect(body: AsyncIterable<string>): Promise<string> {
 
 /** The addresses that an agent lists in its games directory. */
 async function addressesIn(directory: string): Promise<string[]> {
-  const path = resolvePath(directory, "live", "api");
-  const file = await open(path);
+  const file = await open(addressFile(directory));
   try {
-    if (((await file.stat()).mode & 0o022) !== 0) {
-      throw new Error(`${path} is writable by other users; restart the agent or set CAIRN_ADDR`);
-    }
+    checkMode(directory, (await file.stat()).mode);
     const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(ADDRESSES_BYTES_MAX) });
-    return buffer
-      .toString("utf8", 0, bytesRead)
-      .split("\n")
-      .filter((line) => /^(unix:|http:\/\/)/.test(line))
-      .map((line) =>
-        line.startsWith("unix:") ? `unix:${resolvePath(directory, line.slice("unix:".length))}` : line,
-      );
+    return parseAddresses(directory, buffer.toString("utf8", 0, bytesRead));
   } finally {
     await file.close();
   }
+}
+
+/** Like `addressesIn`, but returns none after an error. */
+function addressesInSync(directory: string): string[] {
+  try {
+    checkMode(directory, statSync(addressFile(directory)).mode);
+    const text = readFileSync(addressFile(directory)).toString("utf8", 0, ADDRESSES_BYTES_MAX);
+    return parseAddresses(directory, text).filter((address) => URL.canParse(address));
+  } catch {
+    return [];
+  }
+}
+
+function addressFile(directory: string): string {
+  return resolvePath(directory, "live", "api");
+}
+
+function checkMode(directory: string, mode: number): void {
+  if ((mode & 0o022) !== 0) {
+    throw new Error(
+      `${addressFile(directory)} is writable by other users; restart the agent or set CAIRN_ADDR`,
+    );
+  }
+}
+
+function parseAddresses(directory: string, text: string): string[] {
+  return text
+    .split("\n")
+    .filter((line) => /^(unix:|http:\/\/)/.test(line))
+    .map((line) =>
+      line.startsWith("unix:") ? `unix:${resolvePath(directory, line.slice("unix:".length))}` : line,
+    );
 }

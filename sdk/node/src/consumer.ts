@@ -1,6 +1,7 @@
 import {
   type AgentOptions,
   type Body,
+  type Call,
   checkName,
   Client,
   CLOSE_TIMEOUT_MS,
@@ -8,6 +9,7 @@ import {
   type Health,
   REQUEST_TIMEOUT_MS,
 } from "./client.js";
+import { cancelFlushAtExit, flushAtExit } from "./exit.js";
 import { PAUSE_MS_MIN, PauseDetector } from "./pause.js";
 import { type Message, messages } from "./stream.js";
 import { backoffMs, Condition } from "./wait.js";
@@ -119,6 +121,7 @@ export class Consumer implements AsyncIterable<Message> {
     this.#client = new Client(options);
     this.#taken = this.#acked = this.#stored = { cursor: options.cursor ?? "", messages: 0, events: 0 };
     this.#heartbeat = this.#detectPauses();
+    flushAtExit(this.#client, () => (this.#isSubscribed && this.#isAckDue() ? [this.#ackCall()] : []));
     void this.#run();
   }
 
@@ -258,6 +261,7 @@ export class Consumer implements AsyncIterable<Message> {
 
   #end(reason: Error): void {
     clearInterval(this.#heartbeat);
+    cancelFlushAtExit(this.#client);
     this.#ended ??= reason;
     this.#client.close();
     this.#changed.notify();
@@ -328,20 +332,27 @@ export class Consumer implements AsyncIterable<Message> {
     this.#changed.notify();
   }
 
+  #isAckDue(): boolean {
+    return this.#acked !== this.#stored && this.#acked.messages >= this.#barrier;
+  }
+
+  #ackCall(): Call {
+    const path = `/v1/consumers/${encodeURIComponent(this.#name)}/ack`;
+    const body = JSON.stringify({ cursor: this.#acked.cursor });
+    return { path, headers: this.#instance, body, timeoutMs: REQUEST_TIMEOUT_MS };
+  }
+
   /** Sends the newest acknowledgement until the session ends. */
   async #acknowledge(): Promise<void> {
-    const path = `/v1/consumers/${encodeURIComponent(this.#name)}/ack`;
-    const isDue = (): boolean => this.#acked !== this.#stored && this.#acked.messages >= this.#barrier;
     let retries = 0;
     for (;;) {
-      await this.#changed.until(() => isDue() || !this.#isSubscribed);
+      await this.#changed.until(() => this.#isAckDue() || !this.#isSubscribed);
       if (!this.#isSubscribed) {
         return;
       }
       const acked = this.#acked;
       try {
-        const body = JSON.stringify({ cursor: acked.cursor });
-        await this.#client.json({ path, headers: this.#instance, body, timeoutMs: REQUEST_TIMEOUT_MS });
+        await this.#client.json(this.#ackCall());
         this.#stored = acked;
         this.#problem = undefined;
         retries = 0;

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 
 import {
   type AgentOptions,
+  type Call,
   checkName,
   Client,
   CLOSE_TIMEOUT_MS,
@@ -10,6 +11,7 @@ import {
   type Health,
   REQUEST_TIMEOUT_MS,
 } from "./client.js";
+import { cancelFlushAtExit, flushAtExit } from "./exit.js";
 import { Problem } from "./link.js";
 import { backoffMs, Condition } from "./wait.js";
 
@@ -66,7 +68,7 @@ interface Queued extends Pick<Event, "channel" | "after"> {
 
 /**
  * Publishes events in order, in batches that it retries under an idempotency key. It keeps the process alive only
- * while events are pending.
+ * while events are pending, and delays `process.exit` for up to 5 s to send them.
  */
 export class Publisher {
   readonly #client: Client;
@@ -75,6 +77,8 @@ export class Publisher {
   readonly #changed = new Condition();
   /** The events without a result. The batch in flight is at the front. */
   readonly #queue: Queued[] = [];
+  /** The request for the first `count` events, which every retry repeats. */
+  #inFlight: { readonly count: number; readonly call: Call } | undefined;
   /** How many events have a result. */
   #settled = 0;
   #state: "open" | "closing" | "closed" = "open";
@@ -115,6 +119,7 @@ export class Publisher {
       const deadline = performance.now() + this.#timeoutMs;
       this.#queue.push({ json, channel: event.channel, after: event.after, deadline, resolve, reject });
       if (this.#queue.length === 1) {
+        flushAtExit(this.#client, () => this.#backlog());
         // Deferred, so that the events of one tick share a batch.
         queueMicrotask(() => void this.#run());
       }
@@ -147,7 +152,9 @@ export class Publisher {
   async #run(): Promise<void> {
     while (this.#queue.length > 0) {
       const batch = firstBatch(this.#queue);
-      const result = await this.#deliver(batch);
+      this.#inFlight = { count: batch.length, call: this.#call(batch) };
+      const result = await this.#deliver(batch, this.#inFlight.call);
+      this.#inFlight = undefined;
       if (result instanceof PublishError) {
         batch.forEach((event) => {
           event.reject(result);
@@ -158,15 +165,35 @@ export class Publisher {
       this.#settled += this.#queue.splice(0, batch.length).length;
       this.#changed.notify();
     }
+    cancelFlushAtExit(this.#client);
   }
 
-  /** Repeats one request until it succeeds, is refused for good, or runs out of time. */
-  async #deliver(batch: readonly Queued[]): Promise<string[] | PublishError> {
-    const { after = null, deadline = 0 } = batch.at(-1) ?? {};
+  /** Returns the requests for all queued events. */
+  #backlog(): Call[] {
+    if (this.#state === "closed") {
+      return [];
+    }
+    const calls = this.#inFlight ? [this.#inFlight.call] : [];
+    const rest = this.#queue.slice(this.#inFlight?.count);
+    while (rest.length > 0) {
+      calls.push(this.#call(rest.splice(0, firstBatch(rest).length)));
+    }
+    return calls;
+  }
+
+  /** Returns the request for a batch, with a new idempotency key. */
+  #call(batch: readonly Queued[]): Call {
+    const after = batch[0]?.after ?? null;
     const events = batch.map((event) => event.json).join(",");
     const body = `{"events":[${events}],"level":"${this.#level}","cursor":${JSON.stringify(after)}}`;
     const headers = { "idempotency-key": randomBytes(16).toString("hex"), "idempotency-scope": "fleet" };
-    const call = { path: "/v1/events/batch", headers, body };
+    // An attempt may outlast the deadline: cutting it short would leave its outcome unknown.
+    return { path: "/v1/events/batch", headers, body, timeoutMs: REQUEST_TIMEOUT_MS };
+  }
+
+  /** Repeats one request until it succeeds, is refused for good, or runs out of time. */
+  async #deliver(batch: readonly Queued[], call: Call): Promise<string[] | PublishError> {
+    const deadline = batch.at(-1)?.deadline ?? 0;
     const leftMs = (): number => (this.#state === "closed" ? 0 : Math.ceil(deadline - performance.now()));
     let result = new PublishError({
       code: "expired",
@@ -174,8 +201,7 @@ export class Publisher {
     });
     for (let retries = 0; leftMs() > 0; retries++) {
       try {
-        // An attempt may outlast the deadline: cutting it short would leave its outcome unknown.
-        const response = await this.#client.json({ ...call, timeoutMs: REQUEST_TIMEOUT_MS });
+        const response = await this.#client.json(call);
         const { ids = [] } = response as { ids?: string[] };
         if (!Array.isArray(ids) || ids.length !== batch.length) {
           throw new Error("the response does not have one id for each event");

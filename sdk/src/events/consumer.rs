@@ -10,7 +10,7 @@ use super::http::escape;
 use super::inbox::Inbox;
 use super::message::Message;
 use super::session::Session;
-use super::{CLOSE_TIMEOUT, Health, worker};
+use super::{CLOSE_TIMEOUT, Health, exit, worker};
 
 /// The agent's limit for topics, also applied to channels.
 const FILTERS_MAX: usize = 64;
@@ -52,6 +52,7 @@ impl Consumer {
         worker::spawn("cairn-ack", move || acknowledger.acknowledge(&ack))?;
         worker::spawn("cairn-heartbeat", move || detector.detect_pauses())?;
         worker::spawn("cairn-consume", move || receiver.receive(&stream))?;
+        exit::watch(&consumer.session);
         Ok(consumer)
     }
 

@@ -45,6 +45,7 @@ mod batch;
 mod consumer;
 mod error;
 mod event;
+mod exit;
 mod http;
 mod inbox;
 mod message;
@@ -63,7 +64,8 @@ pub use event::{Event, Outcome, Receipt};
 pub use message::{Delivery, Key, Kind, Message};
 pub use publisher::Publisher;
 
-/// Timeout for the flush when a [`Publisher`] or a [`Consumer`] is dropped.
+/// Timeout for the flush when a [`Publisher`] or a [`Consumer`] is dropped. On Unix, the process also
+/// waits this long at its exit, for all that are still open.
 pub const CLOSE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The state of a [`Publisher`] or a [`Consumer`], for logs and metrics.

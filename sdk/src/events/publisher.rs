@@ -8,6 +8,7 @@ use super::address::Address;
 use super::batch::{Batch, Queued};
 use super::error::{Error, Problem};
 use super::event::{Event, Outcome, Receipt};
+use super::exit::{self, Backlog, Progress};
 use super::http::Client;
 use super::worker::{self, Cancellation, Monitor};
 use super::{CLOSE_TIMEOUT, Health};
@@ -51,6 +52,7 @@ impl Publisher {
         let shared = Arc::new(Shared { replicas, timeout, ..Shared::default() });
         let sender = Arc::clone(&shared);
         worker::spawn("cairn-publish", move || sender.run(&address))?;
+        exit::watch(&shared);
         Ok(Publisher { shared, drop_timeout: CLOSE_TIMEOUT })
     }
 
@@ -180,6 +182,17 @@ struct Shared {
     cancellation: Cancellation,
     replicas: u8,
     timeout: Duration,
+}
+
+impl Backlog for Shared {
+    fn progress(&self) -> Option<Progress> {
+        if self.cancellation.is_inherited() {
+            return Some(Progress::default());
+        }
+        let outbox = self.outbox.try_lock()?;
+        let settled = if outbox.is_closed { outbox.issued } else { outbox.settled };
+        Some(Progress { queued: outbox.issued, settled })
+    }
 }
 
 impl Shared {

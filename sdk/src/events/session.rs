@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::address::Address;
 use super::error::Problem;
+use super::exit::{Backlog, Progress};
 use super::http::{Client, Connection, Failure, escape};
 use super::inbox::Inbox;
 use super::pause::PAUSE_MIN;
@@ -176,6 +177,17 @@ impl Session {
                 self.cancellation.back_off(&mut failures);
             }
         }
+    }
+}
+
+impl Backlog for Session {
+    fn progress(&self) -> Option<Progress> {
+        if self.cancellation.is_inherited() {
+            return Some(Progress::default());
+        }
+        let inbox = self.inbox.try_lock()?;
+        let settled = if inbox.ended.is_some() { inbox.acked } else { inbox.stored };
+        Some(Progress { queued: inbox.acked, settled })
     }
 }
 

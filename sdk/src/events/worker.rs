@@ -1,7 +1,7 @@
 //! Background threads: their shared state, backoff and cancellation.
 
 use std::hash::{BuildHasher as _, RandomState};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, TryLockError, Weak};
 use std::time::{Duration, SystemTime};
 
 use super::error::Error;
@@ -21,6 +21,14 @@ pub(super) struct Monitor<T> {
 impl<T> Monitor<T> {
     pub(super) fn lock(&self) -> MutexGuard<'_, T> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
+        match self.state.try_lock() {
+            Ok(state) => Some(state),
+            Err(TryLockError::Poisoned(state)) => Some(state.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
     }
 
     /// Changes the state and wakes all waiters.
@@ -63,10 +71,14 @@ impl Default for Cancellation {
 impl Cancellation {
     /// Fails in the child of a fork, which has no threads and shares its sockets with the parent.
     pub(super) fn check_process(&self) -> Result<(), Error> {
-        if self.epoch == fork::epoch() {
+        if !self.is_inherited() {
             return Ok(());
         }
         Err(Error::Invalid("the handle was opened before a fork; open a new one".to_owned()))
+    }
+
+    pub(super) fn is_inherited(&self) -> bool {
+        self.epoch != fork::epoch()
     }
 
     pub(super) fn cancel(&self) {

@@ -11,14 +11,19 @@ fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().collect();
     match &arguments[..] {
         [_, _, name, count, options @ ..] => consume(name, count.parse()?, options),
-        _ => publish(),
+        [_, mode] => publish(mode == "exit"),
+        _ => bail!("unknown arguments {arguments:?}"),
     }
 }
 
-fn publish() -> Result<()> {
+fn publish(exits: bool) -> Result<()> {
     let publisher = Publisher::open("")?;
     for line in std::io::stdin().lines() {
         publisher.publish(Event::new("drop", &line?))?;
+    }
+    if exits {
+        // This runs no destructor.
+        std::process::exit(0);
     }
     publisher.flush(TIMEOUT)?;
     while let Some(receipt) = publisher.poll() {

@@ -301,6 +301,7 @@ fn typescript_passes_shared_cases() -> Result<()> {
     run(&mut script("rules.test.js")?)?;
     run(&mut script("events.test.js")?)?;
     events::check(&|| script("events.js"))?;
+    events::check_exit_without_agent(&|| script("events.js"))?;
     events::check_discovery(&|| script("events.js"))
 }
 

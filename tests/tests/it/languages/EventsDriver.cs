@@ -12,6 +12,12 @@ public static class EventsDriver
         TimeSpan? maxAge = null;
         if (args.Length > 4) maxAge = TimeSpan.FromMilliseconds(double.Parse(args[4], CultureInfo.InvariantCulture));
         if (args[0] == "publish") Publish();
+        if (args[0] == "exit")
+        {
+            Abandon();
+            GC.Collect();
+            GC.WaitForPendingFinalizers();
+        }
         if (args[0] == "consume") Consume(args[1], int.Parse(args[2], CultureInfo.InvariantCulture), args.Length > 3 ? args[3] : "", maxAge);
         if (args[0] == "fields") Fields(args[1], args[2]);
     }
@@ -24,6 +30,12 @@ public static class EventsDriver
             publisher.Flush(Limit);
             for (var receipt = publisher.Poll(); receipt != null; receipt = publisher.Poll()) Console.WriteLine("stored " + receipt.Id);
         }
+    }
+
+    private static void Abandon()
+    {
+        var publisher = new EventPublisher();
+        for (var line = Console.ReadLine(); line != null; line = Console.ReadLine()) publisher.Publish("drop", line);
     }
 
     private static void Consume(string name, int count, string cursor, TimeSpan? maxAge)

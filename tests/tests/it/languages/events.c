@@ -1,8 +1,12 @@
 /* The C driver of events.rs. */
+#define _POSIX_C_SOURCE 200809L
 #include <cairn.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #define TEXT(text) (int)(text).length, (text).data
 
@@ -14,14 +18,19 @@ static void require(cairn_status status) {
     exit(1);
 }
 
-static void publish(void) {
+static cairn_publisher *queue(void) {
     cairn_publisher *publisher;
-    cairn_receipt receipt;
     char line[256];
     require(cairn_publisher_open(NULL, 0, 0, &publisher));
     while (fgets(line, sizeof line, stdin)) {
         require(cairn_publish(publisher, &(cairn_event){.topic = "drop", .payload = line}, NULL));
     }
+    return publisher;
+}
+
+static void publish(void) {
+    cairn_publisher *publisher = queue();
+    cairn_receipt receipt;
     require(cairn_publisher_flush(publisher, TIMEOUT_MS));
     while (cairn_publisher_next(publisher, 0, &receipt) == CAIRN_OK && receipt.kind == CAIRN_RECEIPT_STORED) {
         printf("stored %.*s\n", TEXT(receipt.id));
@@ -58,6 +67,7 @@ static void consume(const char *name, int count, const char *cursor, uint64_t ma
 
 int main(int argc, char **argv) {
     if (argc > 3) consume(argv[2], atoi(argv[3]), argv[4], argc > 5 ? strtoull(argv[5], NULL, 10) : 0);
-    else publish();
+    else if (strcmp(argv[1], "exit") != 0) publish();
+    else if (queue() && fork() > 0) wait(NULL);
     return 0;
 }

@@ -20,10 +20,11 @@ cairn::EventMessage next(cairn::EventConsumer& consumer) {
     return message.value();
 }
 
-void publish() {
+void publish(bool flushes) {
     cairn::EventPublisher publisher;
     require(publisher.open());
     for (std::string line; std::getline(std::cin, line);) require(publisher.publish("drop", line.c_str()));
+    if (!flushes) std::exit(0);
     require(publisher.flush(timeout_ms));
     while (const auto receipt = publisher.poll()) std::cout << "stored " << receipt->id << '\n';
 }
@@ -80,7 +81,7 @@ void fields(const char* state, const char* channel) {
 
 int main(int argc, char** argv) {
     const std::string mode = argv[1];
-    if (mode == "publish") publish();
+    if (mode == "publish" || mode == "exit") publish(mode == "publish");
     if (mode == "consume") consume(argv[2], std::atoi(argv[3]), argv[4], argc > 5 ? std::atoi(argv[5]) : 0);
     if (mode == "fields") fields(argv[2], argv[3]);
 }

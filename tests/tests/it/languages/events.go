@@ -18,7 +18,7 @@ import (
 func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	if os.Args[1] == "publish" {
+	if os.Args[1] == "publish" || os.Args[1] == "exit" {
 		publish(ctx)
 		return
 	}

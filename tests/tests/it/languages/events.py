@@ -72,6 +72,10 @@ def _fields(state: str, channel: str) -> None:
 
 if sys.argv[1] == "publish":
     _publish()
+elif sys.argv[1] == "exit":
+    unclosed = Publisher()
+    for queued in sys.stdin:
+        unclosed.publish("drop", json.loads(queued))
 elif sys.argv[1] == "consume":
     _consume(sys.argv[2], int(sys.argv[3]), *sys.argv[4:])
 else:

@@ -3,6 +3,7 @@
 //! A driver finds its agent through the environment, and has these subcommands:
 //!
 //! - `publish` publishes each input line on the topic `drop`, flushes, and prints each `stored ID`.
+//! - `exit` publishes the same, and exits without a flush. Go has no exit handlers, and closes its publisher.
 //! - `consume NAME COUNT [CURSOR [MAX_AGE_MS]]` prints and acknowledges `subscribed NEW`, `gap N` and
 //!   `event ID CURSOR PAYLOAD`, until it has seen `COUNT` events of that topic.
 //! - `fields`, in wrappers of the C library: see [`check_wrapper`].
@@ -162,7 +163,41 @@ pub(super) fn check(driver: Driver<'_>) -> Result<()> {
         ensure!(error.to_string().contains("bad-cursor"), "{error}");
         by_name.finish().await?;
         by_cursor.finish().await?;
+        check_exit(driver, &format!("http://{}", cluster.api(0)?)).await?;
         reorder::check(driver, cluster.api(0)?).await
+    })
+}
+
+/// Checks that the events that are queued at an exit arrive. They need several batches.
+async fn check_exit(driver: Driver<'_>, url: &str) -> Result<()> {
+    const QUEUED: usize = 600;
+    let start = |arguments: &[&str]| Game::start(driver, ("CAIRN_ADDR", url), arguments);
+    let mut consumer = start(&["consume", "heir", &QUEUED.to_string()])?;
+    assert_eq!(consumer.line().await?, "subscribed true");
+    let mut publisher = start(&["exit"])?;
+    publisher.send(0..QUEUED).await?;
+    publisher.finish().await?;
+    for n in 0..QUEUED {
+        assert_eq!(consumer.event().await?.payload, payload(n));
+    }
+    consumer.finish().await
+}
+
+/// Checks that an exit without an agent ends, and that only a process with queued events gives up on them. The C
+/// driver also has a forked child, which must not.
+pub(super) fn check_exit_without_agent(driver: Driver<'_>) -> Result<()> {
+    let empty = tempfile::tempdir()?;
+    let games = empty.path().display().to_string();
+    block_on(async {
+        for queued in [0, 1] {
+            let mut publisher = Game::start(driver, ("CAIRN_GAMES", &games), &["exit"])?;
+            publisher.send(0..queued).await?;
+            let output = publisher.child.wait_with_output().await?;
+            let errors = String::from_utf8_lossy(&output.stderr);
+            ensure!(output.status.success(), "{}: {errors}", output.status);
+            assert_eq!(errors.matches("the agent has not confirmed").count(), queued, "{errors}");
+        }
+        Ok(())
     })
 }
 
@@ -223,11 +258,13 @@ fn c_delivers_exactly_once() -> Result<()> {
     compile.arg(workspace.join("tests/tests/it/languages/events.c"));
     compile.arg("-I").arg(workspace.join("sdk/c/include"));
     run(compile.args(["-L.", "-lcairn", "-o", "events"]))?;
-    check(&|| {
+    let driver = || {
         let mut driver = Command::new(folder.join("events"));
         driver.env("LD_LIBRARY_PATH", folder);
         Ok(driver)
-    })
+    };
+    check(&driver)?;
+    check_exit_without_agent(&driver)
 }
 
 #[test]

@@ -4,11 +4,14 @@ import { createInterface } from "node:readline";
 import { Consumer, Publisher } from "cairn";
 
 const [mode, name = "", count, cursor, maxAge] = process.argv.slice(2);
-if (mode === "publish") {
+if (mode === "publish" || mode === "exit") {
   const publisher = new Publisher();
   const ids: Promise<string>[] = [];
   for await (const line of createInterface(process.stdin)) {
     ids.push(publisher.publish({ topic: "drop", payload: JSON.parse(line) }));
+  }
+  if (mode === "exit") {
+    process.exit(0);
   }
   await publisher.close(60_000);
   for (const id of await Promise.all(ids)) {

@@ -13,10 +13,15 @@ import java.util.Objects;
 final class Events {
     private static final Duration TIMEOUT = Duration.ofSeconds(60);
 
+    private static EventPublisher queue() {
+        EventPublisher publisher = EventPublisher.open();
+        var input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+        input.lines().forEach(payload -> publisher.publish("drop", payload));
+        return publisher;
+    }
+
     private static void publish() {
-        try (EventPublisher publisher = EventPublisher.open()) {
-            var input = new BufferedReader(new InputStreamReader(System.in, UTF_8));
-            input.lines().forEach(payload -> publisher.publish("drop", payload));
+        try (EventPublisher publisher = queue()) {
             publisher.flush(TIMEOUT);
             for (Receipt receipt; (receipt = publisher.poll()) != null; ) {
                 Safety.equal(Receipt.Kind.STORED, receipt.kind());
@@ -46,6 +51,8 @@ final class Events {
     public static void main(String[] arguments) throws InterruptedException {
         if (arguments[0].equals("publish")) {
             publish();
+        } else if (arguments[0].equals("exit")) {
+            queue();
         } else {
             var options = new EventConsumer.Options().cursor(arguments.length > 3 ? arguments[3] : null);
             if (arguments.length > 4) {
