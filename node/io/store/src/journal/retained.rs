@@ -133,8 +133,10 @@ impl WriteTx<'_> {
             let row = header.and_then(|header| DroppedKeys::of(&header, own_ids));
             kept.extend(row.and_then(|row| row.without_displaced(offset.value(), over_limit)));
         }
-        let failed = || StoreError::database("write dropped_key_names");
-        let mut all_names = self.tx.open_table(EVICTED_NAMES).map_err(failed())?;
+        let mut all_names = self
+            .tx
+            .open_table(EVICTED_NAMES)
+            .map_err(StoreError::database("open dropped_key_names"))?;
         for (offset, DroppedKeys { stream, first_seq, keys: event_keys, idempotency, names }) in
             kept
         {
@@ -144,11 +146,15 @@ impl WriteTx<'_> {
                 .map_err(StoreError::database("write dropped_keys"))?;
             if !names.is_empty() {
                 let value = encode_row("dropped_key_names", &offset.to_string(), &names)?;
-                all_names.insert(offset, value.as_slice()).map_err(failed())?;
+                all_names
+                    .insert(offset, value.as_slice())
+                    .map_err(StoreError::database("write dropped_key_names"))?;
             }
         }
         let displaced = ..over_limit.0[KeyKind::Event as usize].end;
-        all_names.retain_in(displaced, |_, _| false).map_err(failed())?;
+        all_names
+            .retain_in(displaced, |_, _| false)
+            .map_err(StoreError::database("write dropped_key_names"))?;
         log.retain_in(..first, |_, _| false).map_err(StoreError::database("write log"))?;
         Ok(())
     }
@@ -195,9 +201,13 @@ impl WriteTx<'_> {
         if let Some(last) = last_expired {
             let dropped = keys.retain_in(..=last, |_, _| false);
             dropped.map_err(StoreError::database("write dropped_keys"))?;
-            let failed = || StoreError::database("write dropped_key_names");
-            let mut names = self.tx.open_table(EVICTED_NAMES).map_err(failed())?;
-            names.retain_in(..=last, |_, _| false).map_err(failed())?;
+            let mut names = self
+                .tx
+                .open_table(EVICTED_NAMES)
+                .map_err(StoreError::database("open dropped_key_names"))?;
+            names
+                .retain_in(..=last, |_, _| false)
+                .map_err(StoreError::database("write dropped_key_names"))?;
         }
         Ok(())
     }
