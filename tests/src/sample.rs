@@ -30,6 +30,13 @@ pub fn unpack(sample: &str) -> Result<TempDir> {
     let directory = tempfile::Builder::new().prefix("cairn-released").tempdir()?;
     let archive = File::open(folder(sample).join("data.tar.gz")).context("data.tar.gz")?;
     tar::Archive::new(GzDecoder::new(archive)).unpack(&directory)?;
+    // A sample stands for an upgrade in place. With its stamp, an agent would take it for a backup.
+    for entry in std::fs::read_dir(&directory)? {
+        let stamp = entry?.path().join("stamp");
+        if stamp.exists() {
+            std::fs::remove_file(stamp)?;
+        }
+    }
     Ok(directory)
 }
 

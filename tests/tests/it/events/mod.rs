@@ -5,6 +5,7 @@ mod ephemeral;
 mod overload;
 mod publishing;
 mod replay;
+mod restore;
 mod sdk;
 mod shutdown;
 mod timers;

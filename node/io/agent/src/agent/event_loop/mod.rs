@@ -31,6 +31,7 @@ use super::interface::effects::Effects;
 use super::interface::error::Ended;
 use super::interface::event::Event;
 use super::sleeper::Sleeper;
+use super::state::restore;
 use crate::link::{Inbox, LinkEvent};
 
 /// Maximum number of link events or requests that are handled before timers and completions get a turn.
@@ -204,6 +205,11 @@ impl EventLoop {
             io.certificates.poll(now);
             io.coordination.store_versions(fx);
             io.disk.retry_saves();
+            if self.core.holds_cursors() {
+                restore::poll_marker(self.shared.store.dir())
+                    .into_iter()
+                    .for_each(|one| fx.input(one));
+            }
             io.disk.check_space(fx);
             io.retention.poll(&self.core, &io.disk, &mut io.publishers, fx);
             let effects = self.control.poll(&self.core, &self.io, now);
