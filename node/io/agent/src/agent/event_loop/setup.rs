@@ -358,7 +358,7 @@ pub(in crate::agent) fn launch(
             match joined(event_loop.run_while_reading(reading, &mut queues).await) {
                 Ok(read) => event_loop.core.adopt_log(read),
                 Err(error) => {
-                    event_loop.stop().await;
+                    event_loop.stop(false).await;
                     Store::reinitialize(error, &dir, node)?;
                     return Ok(false);
                 }
