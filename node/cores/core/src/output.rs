@@ -24,7 +24,7 @@ pub enum Output {
     /// Persists `writes` in one transaction, then reports [`Input::Persisted`](crate::Input::Persisted). The
     /// agent's and the replica's transactions become durable in submission order.
     Persist { ticket: Ticket, writes: Vec<Write> },
-    /// Durably replaces the stored lineage. Its cursors are no longer held, so a copy now counts as the original.
+    /// Replaces the stored lineage. Its cursors are no longer held, so a copy now counts as the original.
     SaveLineage(Lineage),
     /// A session is open. Deliveries follow.
     Opened {

@@ -76,7 +76,7 @@ impl EventLoop {
                 io.disk.persist(Persist::new(TicketId::Core(ticket), Vec::new(), writes));
             }
             Output::SaveLineage(lineage) => {
-                restore::save(self.shared.store.dir(), &lineage);
+                restore::save(self.shared.store.dir(), &mut io.disk, &lineage);
                 fx.schedule_report();
             }
             Output::Opened { session, cursor, gap } => {

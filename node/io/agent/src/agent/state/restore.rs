@@ -4,12 +4,13 @@
 //! [fingerprint](StateDir::fingerprint), which reveals a copy that they did not declare. It stays outdated until the
 //! [`Lineage`] in `STATE/lineage` has reached a decision.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_core::{ConsumerError, Directory, Input, Lineage, Recovered, Verdict};
 use cairn_store::{StateDir, Store, StoreError};
 use cairn_types::text::with_sources;
+
+use super::disk::Disk;
 
 const MARKER: &str = "restored";
 /// The marker's content that keeps the stored cursors.
@@ -99,34 +100,21 @@ pub(crate) fn check_cursors(store: &Store, recovered: &mut Recovered) -> Result<
     if recovered.lineage.is_held() {
         let held = ConsumerError::CursorHeld;
         tracing::warn!(consumers, state = %dir.root().display(), hint = held.hint(), "{held}");
-    } else if std::fs::read_to_string(dir.path(STAMP)).ok() != Some(dir.fingerprint()) {
-        warn_of_stamp(dir.write_cached(&dir.path(STAMP), dir.fingerprint().as_bytes()));
+    } else if std::fs::read_to_string(dir.path(STAMP)).ok() != Some(dir.fingerprint())
+        && let Err(error) = dir.write_cached(&dir.path(STAMP), dir.fingerprint().as_bytes())
+    {
+        tracing::warn!(%error, "cannot save the stamp that detects copies of the state directory");
     }
     Ok(())
 }
 
-/// Handles [`Output::SaveLineage`](cairn_core::Output::SaveLineage). Waits for the disk, normally once per start.
-pub(crate) fn save(dir: &Arc<StateDir>, lineage: &Lineage) {
-    if let Err(error) = dir.replace_bounded(LINEAGE, lineage.to_string().into_bytes()) {
-        tracing::warn!(
-            reason = with_sources(&error),
-            "cannot record this run in the state directory"
-        );
-        // The outdated file could reset the cursors again. Without one, the next start resets nothing.
-        let _ = dir.write_bounded(|dir| {
-            let path = dir.path(LINEAGE);
-            std::fs::remove_file(&path).map_err(StoreError::io("remove", &path))
-        });
-    }
+/// Handles [`Output::SaveLineage`](cairn_core::Output::SaveLineage). If a power failure undoes this, the next start
+/// decides again, which repeats no event.
+pub(crate) fn save(dir: &StateDir, disk: &mut Disk, lineage: &Lineage) {
+    disk.save(LINEAGE, lineage.to_string().into());
     if is_copy(dir) {
         tracing::info!("the copied state directory serves its consumers again");
-        warn_of_stamp(dir.replace_bounded(STAMP, dir.fingerprint().into_bytes()));
+        disk.save(STAMP, dir.fingerprint().into());
         finish(dir);
-    }
-}
-
-fn warn_of_stamp(written: Result<(), StoreError>) {
-    if let Err(error) = written {
-        tracing::warn!(%error, "cannot save the stamp that detects copies of the state directory");
     }
 }
