@@ -12,6 +12,7 @@ use cairn_agent::agent::RenewKeysError;
 use cairn_bundle::trust::{KEY_LIST_BYTES_MAX, Keyring, SignedKeyList, Succession, succession};
 use cairn_control::records::key_list::{self, Grants, Loss};
 use cairn_control::records::revocation::{InUse, Lapse};
+use cairn_merkle::Digest;
 use cairn_types::keys::{KeyListOutcome, KeysResponse};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -116,7 +117,7 @@ async fn check(
 
 /// Names the keys to revoke again, each with the flags that keep its decisions offline.
 fn remedy(lapses: &[Lapse], next: &Grants) -> String {
-    let mut by_key = BTreeMap::<&str, BTreeSet<_>>::new();
+    let mut by_key = BTreeMap::<&str, BTreeSet<Digest>>::new();
     for lapse in lapses {
         by_key.entry(&lapse.key).or_default().extend(&lapse.digests);
     }
