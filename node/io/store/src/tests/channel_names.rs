@@ -56,7 +56,8 @@ fn names_are_recovered_and_expired_and_change_no_earlier_row() {
     write_evicted(&plain, &ChannelNames::ALL);
     let earlier = ["dropped_keys", "evicted", "fetched_keys"];
     assert_eq!(dump(&state, earlier), dump(&plain, earlier));
-    assert_eq!(dump(&state, NAMES).join("\n") + "\n", include_str!("rows-0.12-channel-names.txt"));
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/src/tests/rows-0.12-channel-names.txt");
+    assert_eq!(dump(&state, NAMES).join("\n") + "\n", fs::read_to_string(golden).unwrap());
 
     let found = open(&state).unwrap().recovered.replica;
     assert_eq!(*found.dropped_keys.get(0).unwrap().1.names.get(2), staging);
