@@ -100,15 +100,46 @@ fn file_error_is_located_in_every_format_and_fails_every_command() {
 }
 
 #[test]
-fn check_and_build_warn_about_a_private_key_without_printing_it() {
+fn secrets_fail_every_build_until_the_printed_line_is_added() {
     let home = project();
-    let key = format!("-----BEGIN PRIVATE {}-----SECRET\n", "KEY");
-    fs::write(home.path().join("config/tls.pem"), key).unwrap();
-    for (line, code) in [("check lobby --deny-warnings", 3), ("build lobby", 0)] {
-        let output = run(home.path(), line, code);
-        assert!(output.contains("config/tls.pem:1") && output.contains("private key"), "{output}");
-        assert!(!output.contains("SECRET"), "{output}");
+    let dir = home.path();
+    let write = |path: &str, text: &str| fs::write(dir.join(path), text).unwrap();
+    write("config/.htaccess", "Require all granted");
+    write("config/level.key", "red door");
+    write("config/tls.crt", "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n");
+    run(dir, "check lobby --deny-warnings", 0);
+    run(dir, "build lobby --out clean.bundle", 0);
+
+    let key = format!("-----BEGIN PRIVATE {0}-----\nHIDDEN\n-----END PRIVATE {0}-----\n", "KEY");
+    write("config/tls.pem", &key);
+    write("config/.env.production", "PASSWORD=HIDDEN");
+    write("config/pw.cfg.bak", "HIDDEN");
+    let rules = fs::read_to_string(dir.join("lobby/files.rules.hcl")).unwrap();
+    let set = |line: &str| {
+        write("lobby/files.rules.hcl", &rules.replace("  from =", &format!("  {line}\n  from =")));
+    };
+    set(r#"exclude = ["pw.cfg"]"#);
+    let line = r#"exclude = ["pw.cfg", "/.env.production", "/pw.cfg.bak", "/tls.pem"]"#;
+    for command in ["check lobby", "build lobby", "dev lobby --exit-after-ready"] {
+        let output = run(dir, command, 3);
+        assert!(output.contains(line) && output.contains("1 error"), "{output}");
+        assert!(!output.contains("HIDDEN"), "{output}");
     }
+
+    // `init` excludes what it can recognize, and says so. The faulty rules still serve as the old side.
+    fs::remove_file(dir.join("config/pw.cfg.bak")).unwrap();
+    let output = run(dir, "init fresh --files config", 0);
+    assert!(output.contains("excluded .env.production (an environment file), tls.pem"), "{output}");
+    run(dir, "fmt --check fresh", 0);
+    assert!(run(dir, "check fresh --deny-warnings", 0).contains(", 5 plain files"));
+    assert!(run(dir, "plan lobby fresh", 3).contains("- file config/tls.pem"));
+    assert!(run(dir, "plan fresh lobby", 3).contains("could read .env.production"));
+
+    set(line);
+    run(dir, "build lobby --out fixed.bundle", 0);
+    let [clean, fixed] =
+        ["clean.bundle", "fixed.bundle"].map(|name| fs::read(dir.join(name)).unwrap());
+    assert!(clean == fixed);
 }
 
 #[test]

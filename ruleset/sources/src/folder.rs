@@ -16,13 +16,21 @@ use crate::snapshot::Snapshot;
 #[derive(Debug)]
 pub struct Folder {
     snapshot: RefCell<Snapshot>,
+    allows_secrets: bool,
 }
 
 impl Folder {
     /// The inputs of a rule set that is a folder or a single rule file. Nothing is read yet.
     #[must_use]
     pub fn new(rules: &Path) -> Folder {
-        Folder { snapshot: RefCell::new(Snapshot::new(rules)) }
+        Folder { snapshot: RefCell::new(Snapshot::new(rules)), allows_secrets: false }
+    }
+
+    /// Accepts plain files that may hold [secrets](crate::Secrets). Use it only for an earlier version that is
+    /// compared, and not released.
+    #[must_use]
+    pub fn allowing_secrets(self) -> Folder {
+        Folder { allows_secrets: true, ..self }
     }
 
     /// Everything that was requested so far, in its state just before it was read.
@@ -59,7 +67,13 @@ impl Inputs for Folder {
         let mut found = Files::default();
         match over {
             Some(problem) => found.problems.push(problem),
-            None => files::read(&|from, max| self.read(from, max), set, listing, &mut found),
+            None => files::read(
+                &|from, max| self.read(from, max),
+                set,
+                listing,
+                self.allows_secrets,
+                &mut found,
+            ),
         }
         found
     }

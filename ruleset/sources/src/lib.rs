@@ -32,7 +32,7 @@ use cairn_ruleset::lang::{self, SUFFIX, Source, TEST_SUFFIX, limits};
 use platform::open;
 
 pub use fault::{Fault, SourcesError, not_text};
-pub use files::json_comments;
+pub use files::{Secrets, json_comments};
 pub use folder::Folder;
 pub use skipped::{OVERLOOKED_COUNT_MAX, Overlooked, Why, overlooked};
 pub use snapshot::Snapshot;

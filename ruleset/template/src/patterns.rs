@@ -25,6 +25,11 @@ impl Patterns {
         set.map_err(|error| format!("the patterns are too complex: {}", error.kind()))
     }
 
+    /// Escapes the characters of a path that have a meaning in patterns.
+    pub fn escape(path: &str) -> String {
+        globset::escape(path)
+    }
+
     pub fn matches(&self, path: &str) -> bool {
         self.0.is_match(path)
     }

@@ -52,7 +52,7 @@ struct Report<'a> {
 
 /// Fails with exit code 3 for invalid rules, 2 for missing input.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
-    let (old, new) = (Version::open(&args.old)?, Version::open(&args.new)?);
+    let (old, new) = (Version::open_earlier(&args.old)?, Version::open(&args.new)?);
     let findings = compare_all(&old.contents, &new.contents)
         .map_err(|error| Failure::internal(format!("cannot compare the versions: {error}")))?;
     let count = findings.len();

@@ -58,10 +58,18 @@ pub fn check(path: &Path) -> Result<Compilation, SourcesError> {
 }
 
 /// Checks the sources of the rule set at `path`, and reads the content that they name.
-pub fn check_at(path: &Path, mut sources: Vec<Source>, options: Options) -> Compilation {
+pub fn check_at(path: &Path, sources: Vec<Source>, options: Options) -> Compilation {
+    check_in(Folder::new(path), sources, options)
+}
+
+/// Like [`check`], for an earlier version that is only compared. It may carry secrets, which a release may not.
+pub fn check_earlier(path: &Path, options: Options) -> Result<Compilation, SourcesError> {
+    Ok(check_in(Folder::new(path).allowing_secrets(), cairn_sources::read(path)?, options))
+}
+
+fn check_in(folder: Folder, mut sources: Vec<Source>, options: Options) -> Compilation {
     // Spans index the files in name order.
     sources.sort();
-    let folder = Folder::new(path);
     let lang::Compiled { tested, content, problems, .. } =
         lang::compile(&sources, &folder, options);
     let lang::Tested { checked, cases, trace } = tested;

@@ -81,9 +81,12 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let canonical = fs::canonicalize(folder).unwrap_or_else(|_| folder.clone());
     let name = import::word(&canonical.file_name().unwrap_or_default().to_string_lossy());
     let path_arg = quoted(folder);
+    let mut excluded = cairn_sources::Secrets::default();
     let (sources, next) = match &args.files {
         Some(content_dir) => {
-            (vec![files::source(folder, &name, content_dir)?], files::next_steps(&name, &path_arg))
+            let source;
+            (source, excluded) = files::source(folder, &name, content_dir)?;
+            (vec![source], files::next_steps(&name, &path_arg))
         }
         None => {
             check_empty(folder)?;
@@ -98,6 +101,12 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         }
     };
     write::files(folder, &sources, false)?;
+    if !excluded.is_empty() {
+        output::note(&format!(
+            "excluded {excluded}, because every client of a channel can read its files\n  \
+             hint: servers will not get them; move a file that is not secret from `exclude` to `unchecked`"
+        ));
+    }
 
     let files: Vec<&str> = sources.iter().map(|source| source.name.as_str()).collect();
     let folder = folder.display().to_string();

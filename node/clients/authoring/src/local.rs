@@ -45,7 +45,16 @@ pub fn bundle(
 
 /// Compiles a folder or a file, and warns about ignored files. Fails only for unreadable sources.
 pub fn check(path: &Path) -> Result<Compilation, Failure> {
-    let compiled = compile::check(path).map_err(|error| unreadable(path, &error))?;
+    checked(path, compile::check(path))
+}
+
+/// Like [`check`], for an [earlier version](compile::check_earlier).
+pub fn check_earlier(path: &Path) -> Result<Compilation, Failure> {
+    checked(path, compile::check_earlier(path, Default::default()))
+}
+
+fn checked(path: &Path, read: Result<Compilation, SourcesError>) -> Result<Compilation, Failure> {
+    let compiled = read.map_err(|error| unreadable(path, &error))?;
     warn_ignored(&compiled.inputs.overlooked(path, &compiled.sources));
     Ok(compiled)
 }

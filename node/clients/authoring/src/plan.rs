@@ -120,7 +120,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let at_ms = instant(args.at.as_deref())?;
     // Compile first, so that compile errors are reported without waiting for an agent.
     let (old, new) = match &args.second {
-        Some(second) => (Version::open(&args.first)?, Version::open(second)?),
+        Some(second) => (Version::open_earlier(&args.first)?, Version::open(second)?),
         None => {
             let new = Version::open(&args.first)?;
             (Version::live(&args.node, &args.channel).await?, new)

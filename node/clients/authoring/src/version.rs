@@ -53,8 +53,20 @@ impl Version {
     /// # Errors
     /// Exit code 3 for invalid rules or bundles, 2 for missing input.
     pub fn open(path: &Path) -> Result<Version, Failure> {
+        Version::open_with(path, local::check)
+    }
+
+    /// Like [`Version::open`], for the old side of a comparison.
+    pub fn open_earlier(path: &Path) -> Result<Version, Failure> {
+        Version::open_with(path, local::check_earlier)
+    }
+
+    fn open_with(
+        path: &Path,
+        check: fn(&Path) -> Result<Compilation, Failure>,
+    ) -> Result<Version, Failure> {
         let mut version = match is_rules(path) {
-            true => Version::compiled(path, local::check(path)?)?,
+            true => Version::compiled(path, check(path)?)?,
             false => Version::bundle(&read_file(path)?, &path.display().to_string())?,
         };
         version.label = path.display().to_string();

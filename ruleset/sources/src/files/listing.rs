@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cairn_ruleset::content::{FILES_MAX, check_path};
 use cairn_ruleset::data::{FileSet, Problem};
 
-use super::globs;
+use super::{copies, globs};
 use crate::input::{self, Stamp};
 
 /// Maximum number of directory entries that a block may examine, selected or not.
@@ -16,18 +16,6 @@ const ENTRIES_MAX: usize = 200_000;
 const VERSION_CONTROL: [&str; 7] = [".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs"];
 /// Also ignored: Finder and Explorer files, which would make the digest machine-dependent.
 const FILE_MANAGERS: [&str; 3] = [".DS_Store", "Thumbs.db", "desktop.ini"];
-/// Other tools' backups. They are only warned of, because leaving them out would change released digests.
-const BACKUP_ENDINGS: [&str; 5] = [".bak", ".orig", ".save", ".kate-swp", "___jb_old___"];
-
-/// Returns the names of which `name` may be an editor's copy: `.NAME.sw?`, `NAME~` or `#NAME#`. Vim adds no second dot
-/// to the name of a hidden file.
-fn originals(name: &str) -> impl Iterator<Item = &str> {
-    let is_swap = |(stem, end): &(&str, &str)| stem.starts_with('.') && end.chars().count() == 1;
-    let swapped = name.rsplit_once(".sw").filter(is_swap).map(|(stem, _)| [&stem[1..], stem]);
-    let saved = name.strip_circumfix('#', '#');
-    let all = swapped.into_iter().flatten().chain(saved).chain(name.strip_suffix('~'));
-    all.filter(|original| !original.is_empty())
-}
 
 /// The files that one block selects. Listing stops as soon as the file limit is exceeded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -70,10 +58,7 @@ impl Listing {
 
     /// The selected files that are named like an editor's copy, relative to the rule set's folder.
     pub(crate) fn editor_copies(&self) -> impl Iterator<Item = String> {
-        let is_copy = |path: &&String| {
-            let name = path.rsplit('/').next().unwrap_or_default();
-            originals(name).next().is_some() || BACKUP_ENDINGS.iter().any(|end| name.ends_with(end))
-        };
+        let is_copy = |path: &&String| copies::is_accidental(globs::last(path));
         self.files.keys().filter(is_copy).map(|path| self.name(path))
     }
 
@@ -115,7 +100,7 @@ impl Listing {
                     continue;
                 }
                 let is_excluded = |name: &str| exclude.matches(&format!("{parent}{name}"));
-                if originals(&file_name).any(is_excluded) && !entry.path().is_dir() {
+                if copies::edited(&file_name).any(is_excluded) && !entry.path().is_dir() {
                     continue;
                 }
                 let is_included = set.include.is_empty() || include.matches(&path);

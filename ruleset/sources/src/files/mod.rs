@@ -1,11 +1,14 @@
 //! Reads and checks the files of a `files` block.
 
+mod copies;
+mod environment;
 mod formats;
 mod globs;
 mod listing;
 mod private_key;
 #[cfg(feature = "schemas")]
 mod schemas;
+mod secrets;
 mod templates;
 #[cfg(test)]
 mod tests;
@@ -20,6 +23,7 @@ use cairn_template::syntax::{Format, Text};
 
 use crate::input;
 pub(crate) use listing::Listing;
+pub use secrets::Secrets;
 use templates::Templates;
 
 /// Maximum number of problems reported per block. Errors come first, and the excess is only counted.
@@ -79,7 +83,13 @@ pub fn json_comments(folder: &Path) -> Vec<String> {
 }
 
 /// Reads the listed files into `found`, and checks them.
-pub(crate) fn read(read_file: ReadFile<'_>, set: &FileSet, listing: Listing, found: &mut Files) {
+pub(crate) fn read(
+    read_file: ReadFile<'_>,
+    set: &FileSet,
+    listing: Listing,
+    allows_secrets: bool,
+    found: &mut Files,
+) {
     let Files { files, problems, templates: marked, params, .. } = found;
     problems.clone_from(&listing.problems);
     for (path, stamp) in &listing.files {
@@ -92,6 +102,9 @@ pub(crate) fn read(read_file: ReadFile<'_>, set: &FileSet, listing: Listing, fou
             }
             Err(problem) => problems.push(problem),
         }
+    }
+    if !allows_secrets {
+        problems.extend(secrets::check(set, &listing, files));
     }
     let templates = templates::parse(set, &listing, files, params, problems);
     marked.extend(templates.keys().map(|&path| path.to_owned()));
@@ -127,7 +140,6 @@ fn check<'a>(
     let mut valid = Vec::new();
     for (path, bytes) in files {
         let name = listing.name(path);
-        problems.extend(private_key::warning(&name, bytes));
         let Some((format, allows_comments)) = formats.of(path, bytes) else { continue };
         let skeleton = match templates.get(path.as_str()) {
             Some(Some(template)) => Some(template.skeleton()),

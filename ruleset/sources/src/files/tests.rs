@@ -61,12 +61,12 @@ fn with_schema(pattern: &str, schema: &str) -> FileSet {
 
 #[test]
 fn files_are_filtered_and_sorted_bytewise() {
-    let names = ["b", "a/z", "a.txt", "Z", ".env", "a/x.bak", "logs/1", ".git/HEAD", "a/.git"];
+    let names = ["b", "a/z", "a.txt", "Z", ".htaccess", "a/x.bak", "logs/1", ".git/HEAD", "a/.git"];
     let disk = Disk::with(&[("c/x.rules.hcl", "")]);
     names.iter().for_each(|name| disk.put(&format!("c/{name}"), "\u{feff}a\r\n"));
     let mut set = config();
     set.exclude = vec!["*.bak".into(), "logs".into()];
-    assert_eq!(disk.paths(&set), [".env", "Z", "a.txt", "a/z", "b"]);
+    assert_eq!(disk.paths(&set), [".htaccess", "Z", "a.txt", "a/z", "b"]);
     assert_eq!(disk.folder().files(&set).files[0].1, b"\xef\xbb\xbfa\r\n");
     set.include = vec!["a".into()];
     assert_eq!(disk.paths(&set), ["a/z"]);
@@ -152,21 +152,62 @@ fn yaml_that_lost_its_content_is_reported() {
 
 #[test]
 fn errors_precede_warnings_and_unchecked_files_pass() {
-    let key = format!("a\n-----BEGIN OPENSSH PRIVATE {}-----\n", "KEY");
-    let disk = Disk::with(&[("c/a", &key), ("c/b.p12", ""), ("c/z.json", "// c\n{}")]);
-    let expected = [
-        "c/z.json:1:1: invalid JSON",
-        "c/a:2: the file seems to contain",
-        "c/b.p12: the file's name",
-    ];
-    disk.assert_problems(&config(), &expected);
+    let repeated = r#"{"a": 1, "a": 2}"#;
+    let disk = Disk::with(&[("c/a.json", repeated), ("c/z.json", "// c\n{}")]);
+    disk.assert_problems(&config(), &["c/z.json:1:1: invalid JSON", "c/a.json:1:"]);
     let mut unchecked = config();
-    unchecked.unchecked.push("{a,b.*,z.json}".to_owned());
-    assert_eq!(disk.paths(&unchecked).len(), 3);
-    (0..PROBLEMS_MAX).for_each(|number| disk.put(&format!("c/{number}.key"), ""));
+    unchecked.unchecked.push("{a,z}.json".to_owned());
+    assert_eq!(disk.paths(&unchecked).len(), 2);
+    (0..PROBLEMS_MAX).for_each(|number| disk.put(&format!("c/{number}.json"), repeated));
     let problems = disk.folder().files(&config()).problems;
     assert!(!problems[0].is_warning);
-    assert_eq!(problems.last().unwrap().message, "3 more problems are not shown");
+    assert_eq!(problems.last().unwrap().message, "2 more problems are not shown");
+}
+
+#[test]
+fn secrets_are_one_error_until_they_are_excluded_or_listed_by_name() {
+    let key = "cairn secret key v1\n00";
+    let disk = Disk::with(&[("c/a/.env", "A=1"), ("c/[k]*", key), ("c/[k]*.old", ""), ("c/b", "")]);
+    let with = |change: fn(&mut FileSet) -> &mut Vec<String>, patterns: &[&str]| {
+        let mut set = config();
+        change(&mut set).extend(patterns.iter().map(|one| (*one).to_owned()));
+        set
+    };
+    let error = "c: every host and client of the channel could read [k]* (a private key), [k]*.old (a \
+                 copy of [k]*), a/.env (an environment file)";
+    for set in [config(), with(|set| &mut set.unchecked, &["*", "a", ".en?"])] {
+        disk.assert_problems(&set, &[error]);
+    }
+    let names = ["/[[]k[]][*]", "/[[]k[]][*].old", "/a/.env"];
+    let problems = disk.folder().files(&with(|set| &mut set.exclude, &["logs"])).problems;
+    let line = format!("`exclude = {:?}`", [&["logs"][..], &names].concat());
+    assert!(problems[0].help.as_ref().unwrap().contains(&line), "{problems:?}");
+    assert_eq!(disk.paths(&with(|set| &mut set.exclude, &names)), ["b"]);
+    assert_eq!(disk.paths(&with(|set| &mut set.unchecked, &names)).len(), 4);
+    assert_eq!(disk.paths(&with(|set| &mut set.include, &["{.env,b}"])), ["a/.env", "b"]);
+    let included = with(|set| &mut set.include, &names);
+    disk.assert_problems(&included, &["c/[k]*: the file contains a private key"]);
+    assert!(disk.folder().files(&included).problems[0].is_warning);
+    assert_eq!(disk.folder().allowing_secrets().files(&config()).problems, []);
+}
+
+#[test]
+fn only_copies_of_excluded_files_are_refused() {
+    let mut set = config();
+    set.exclude = ["pw.cfg", "*.log", "/private", "world"].map(String::from).into();
+    let copies = "pw.cfg.bak|pw.cfg.BAK2|a/pw.cfg.orig|pw.cfg.save.1|.pw.cfg.kate-swp|.pw.cfg.un~|pw.cfg.~1~|\
+                  pw.cfg___jb_old___|pw.cfg.dpkg-old|pw.cfg.bak~|pw.cfg.1|pw.cfg-2026-01-31|pw.bak|pw.old.cfg|\
+                  pw - Copy (2).cfg|pw (1).cfg|x.log.bak|private.bak/a";
+    let others = "motd.bak|motd~|pw2.cfg|pw.cfg2|pw.cfg.example|pwold.cfg|x.log.1|x.bak|a/private.bak|\
+                  world.save|world2/a|world_1/a|.htaccess|level.key|trust.p12|.env/a";
+    for (names, is_refused) in [(copies, true), (others, false)] {
+        for name in names.split('|') {
+            let disk = Disk::with(&[(&format!("c/{name}"), "a")]);
+            let problems = disk.folder().files(&set).problems;
+            assert_eq!(problems.len(), usize::from(is_refused), "{name}: {problems:?}");
+            assert!(problems.iter().all(|one| one.message.contains("(a copy of ")), "{problems:?}");
+        }
+    }
 }
 
 #[test]

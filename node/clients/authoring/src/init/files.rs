@@ -5,19 +5,24 @@ use std::path::{Component, Path, PathBuf};
 
 use cairn_ruleset::import;
 use cairn_ruleset::lang::{SUFFIX, Source};
-use cairn_sources::SourcesError;
+use cairn_sources::{Secrets, SourcesError};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use crate::local;
 
-/// Generates the source file of a new rule set `name` in `folder`, which need not exist yet.
+/// Generates the source file of a new rule set `name` in `folder`, which need not exist yet. Also returns the
+/// files that it excludes.
 ///
 /// # Errors
 /// Exit code 2 if `content_dir` is not a folder, contains `folder`, or is outside the parent of `folder`; 7
 /// if `folder` has rules.
-pub(super) fn source(folder: &Path, name: &str, content_dir: &Path) -> Result<Source, Failure> {
-    let block = block(folder, content_dir)?;
+pub(super) fn source(
+    folder: &Path,
+    name: &str,
+    content_dir: &Path,
+) -> Result<(Source, Secrets), Failure> {
+    let (block, secrets) = block(folder, content_dir)?;
     match cairn_sources::read(folder) {
         Err(SourcesError::Missing { .. } | SourcesError::Empty { .. }) => {}
         Err(error) => return Err(local::unreadable(folder, &error)),
@@ -29,7 +34,7 @@ pub(super) fn source(folder: &Path, name: &str, content_dir: &Path) -> Result<So
         }
     }
     let head = format!("ruleset \"{name}\" {{\n  dialect = 1\n  context = \"{name}@1\"\n}}\n");
-    Ok(Source { name: format!("files{SUFFIX}"), text: format!("{head}\n{block}") })
+    Ok((Source { name: format!("files{SUFFIX}"), text: format!("{head}\n{block}") }, secrets))
 }
 
 /// Returns the commands that check and publish the rule set `name` in `folder`.
@@ -42,7 +47,7 @@ pub(super) fn next_steps(name: &str, folder: &str) -> String {
     )
 }
 
-fn block(folder: &Path, content_dir: &Path) -> Result<String, Failure> {
+fn block(folder: &Path, content_dir: &Path) -> Result<(String, Secrets), Failure> {
     let display = content_dir.display();
     let real = fs::canonicalize(content_dir)
         .and_then(|real| fs::read_dir(&real).map(|_| real))
@@ -86,11 +91,17 @@ fn block(folder: &Path, content_dir: &Path) -> Result<String, Failure> {
         [] => String::new(),
         patterns => format!("\n  json_comments = {patterns:?}\n"),
     };
-    Ok(format!(
+    let secrets = Secrets::in_folder(&real);
+    let exclude = match secrets.is_empty() {
+        true => String::new(),
+        false => format!("\n  # These may hold secrets.\n  {}\n", secrets.exclusion()),
+    };
+    let block = format!(
         "# Every version carries this folder byte for byte, as {name}/PATH. Versions are signed, not secret:\n\
-         # leave out keys and passwords, for example with `exclude = [\"*.pem\", \".env\"]`.\n\
-         files \"{name}\" {{\n  from = \"{from}\"\n{comments}}}\n"
-    ))
+         # `exclude` files with passwords, or list them in `templates` and use placeholders.\n\
+         files \"{name}\" {{\n  from = \"{from}\"\n{exclude}{comments}}}\n"
+    );
+    Ok((block, secrets))
 }
 
 /// The real path of a folder whose last components may not exist.

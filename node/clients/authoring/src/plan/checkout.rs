@@ -118,8 +118,7 @@ fn compile_at(path: &Path, folder: &Path, commit: &str, options: Options) -> Opt
 }
 
 fn compile(path: &Path, options: Options) -> Option<Traced> {
-    let compiled = compile::check_at(path, cairn_sources::read(path).ok()?, options);
-    Traced::compiled(path, compiled).ok()
+    Traced::compiled(path, compile::check_earlier(path, options).ok()?).ok()
 }
 
 /// Whether two versions differ only in their number and provenance.

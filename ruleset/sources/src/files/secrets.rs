@@ -1,0 +1,144 @@
+//! Finds the files of a `files` block that may hold secrets. They fail the build until they are excluded or listed
+//! by name. They are never left out automatically, because a release would then delete them on servers.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use cairn_ruleset::data::{FileSet, Problem};
+use cairn_ruleset::limits::BUNDLE_BYTES_MAX;
+use cairn_template::Patterns;
+
+use super::{Listing, copies, environment, globs, private_key};
+use crate::input;
+
+const PRIVATE_KEY: &str = "a private key";
+
+/// The files and folders that may hold secrets, by their paths, each with the reason.
+#[derive(Clone, Debug, Default)]
+pub struct Secrets(BTreeMap<String, String>);
+
+impl Secrets {
+    /// Examines all files in `folder`, except those that cannot be read.
+    #[must_use]
+    pub fn in_folder(folder: &Path) -> Secrets {
+        let set = FileSet::new("files", ".");
+        let listing = Listing::of(folder, &set);
+        let read = |path| input::read(&listing.folder.join(path), "", BUNDLE_BYTES_MAX as u64);
+        let files = listing.files.keys().filter_map(|path| Some((path.as_str(), read(path).ok()?)));
+        Secrets::find(&set, files)
+    }
+
+    /// Returns whether nothing was found.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the `exclude` attribute that leaves them out.
+    #[must_use]
+    pub fn exclusion(&self) -> String {
+        self.attribute("exclude", &[])
+    }
+
+    fn find<'a>(
+        set: &FileSet,
+        files: impl Iterator<Item = (&'a str, impl AsRef<[u8]>)>,
+    ) -> Secrets {
+        // Invalid patterns are reported elsewhere.
+        let templates = Patterns::new(&set.templates).unwrap_or_default();
+        let (mut found, mut paths) = (Secrets::default(), BTreeSet::new());
+        for (path, bytes) in files {
+            let reason = classify(path, bytes.as_ref(), templates.matches(path));
+            found.0.extend(reason.map(|reason| (path.to_owned(), reason.to_owned())));
+            paths.extend(path.match_indices('/').map(|(end, _)| &path[..end]).chain([path]));
+        }
+        // Excluding the files found so far must not bring a second error about their copies.
+        let is_secret = |path: &str| found.0.contains_key(path) && !is_listed(set, path);
+        let exclude = Patterns::new(&set.exclude).unwrap_or_default();
+        let extensions = set.exclude.iter().filter_map(|one| Some(one.rsplit_once('.')?.1));
+        let extensions = BTreeSet::from_iter(extensions);
+        let copies = Vec::from_iter(paths.into_iter().filter_map(|path| {
+            let name = globs::last(path);
+            let beside =
+                |name: String| format!("{}{name}", &path[..path.len() - globs::last(path).len()]);
+            let mut originals = copies::originals(name).into_iter().map(beside);
+            let mut guesses =
+                copies::guesses(name, extensions.iter().copied()).into_iter().map(beside);
+            let original =
+                originals.find(|one| exclude.matches(one) || is_secret(one)).or_else(|| {
+                    guesses.find(|one| globs::names(&set.exclude, one) || is_secret(one))
+                })?;
+            Some((path.to_owned(), format!("a copy of {}", globs::last(&original))))
+        }));
+        for (path, reason) in copies {
+            found.0.entry(path).or_insert(reason);
+        }
+        found
+    }
+
+    /// Returns the attribute `name`, with the patterns `known` and one for each path.
+    fn attribute(&self, name: &str, known: &[String]) -> String {
+        let added = self.0.keys().map(|path| format!("/{}", Patterns::escape(path)));
+        let quoted = known.iter().cloned().chain(added).map(|pattern| {
+            let escaped = pattern.replace('"', "\\\"").replace("${", "$${").replace("%{", "%%{");
+            format!("\"{escaped}\"")
+        });
+        format!("{name} = [{}]", Vec::from_iter(quoted).join(", "))
+    }
+}
+
+/// Lists each path with its reason, and quotes no content.
+impl std::fmt::Display for Secrets {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let all = self.0.iter().map(|(path, reason)| format!("{path} ({reason})"));
+        f.write_str(&Vec::from_iter(all).join(", "))
+    }
+}
+
+/// Reports, in one error, all of a block's `files` that may hold secrets and are not listed by name.
+pub(super) fn check(set: &FileSet, listing: &Listing, files: &[(String, Vec<u8>)]) -> Vec<Problem> {
+    let mut found = Secrets::find(set, files.iter().map(|(path, bytes)| (path.as_str(), bytes)));
+    let unchecked = Patterns::new(&set.unchecked).unwrap_or_default();
+    // `include` may have named a file before a key was pasted into it.
+    let listed = found.0.extract_if(.., |path, _| is_listed(set, path));
+    let keys = listed.filter(|(path, reason)| reason == PRIVATE_KEY && !unchecked.matches(path));
+    let mut problems = Vec::from_iter(keys.map(|(path, _)| {
+        Problem::warning(listing.name(&path), "the file contains a private key").help(
+            "every client of the channel can read it; if that is intended, add it to `unchecked`",
+        )
+    }));
+    if !found.is_empty() {
+        let message = format!("every host and client of the channel could read {found}");
+        problems.push(Problem::error(&set.from, message).help(format!(
+            "set `{}` in the block, which also removes any released copy from servers; or, for files that are \
+             not secret, `{}`",
+            found.attribute("exclude", &set.exclude),
+            found.attribute("unchecked", &set.unchecked),
+        )));
+    }
+    problems
+}
+
+fn is_listed(set: &FileSet, path: &str) -> bool {
+    globs::names(&set.unchecked, path) || globs::names(&set.include, path)
+}
+
+/// Returns the reason that a file's own name or content gives.
+fn classify(path: &str, bytes: &[u8], is_template: bool) -> Option<&'static str> {
+    // Windows tools write UTF-16, and everything that is looked for is ASCII.
+    let bytes = match bytes {
+        [0xff, 0xfe, text @ ..] | [0xfe, 0xff, text @ ..] => {
+            Cow::Owned(text.iter().copied().filter(|byte| *byte != 0).collect())
+        }
+        _ => Cow::Borrowed(bytes),
+    };
+    if private_key::is_in(&bytes) {
+        return Some(PRIVATE_KEY);
+    }
+    let name = globs::last(path);
+    let mut names = copies::originals(name).into_iter().chain([name.to_owned()]);
+    names
+        .any(|name| environment::has_secrets(&name, &bytes, is_template))
+        .then_some("an environment file")
+}
