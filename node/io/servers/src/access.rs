@@ -6,6 +6,10 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 
 use cairn_core::files::Ownership;
 
+/// The end of a message about files that are, or would be, exposed.
+pub(crate) const REMEDY: &str = "the agent cannot keep the owner; run `chown USER:GROUP` and `chmod g+r,o=` on \
+    each such file, with the server's user and a group of both the server and the agent";
+
 /// The permissions of a new file, and of the folders that are created for it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Access {
@@ -41,6 +45,19 @@ impl Access {
         file.set_permissions(Permissions::from_mode(mode))
     }
 
+    pub(crate) fn is_adopted_private(&self) -> bool {
+        self.adopted.is_some() && self.file_mode & 0o004 == 0
+    }
+
+    /// Returns whether [`Access::apply`] would expose an adopted file. Only a trial on an empty `file` shows which
+    /// owners the system permits.
+    pub(crate) fn would_expose(&self, file: &File) -> io::Result<bool> {
+        let Some((user, group)) = self.adopted else { return Ok(false) };
+        let wanted = Ownership { mode: self.file_mode, user, group };
+        let now = self.assign(file, wanted)?;
+        Ok(wanted.is_exposed_by(now.mode, now.group, self.has_secret))
+    }
+
     /// Returns the mode that [`Access::apply`] has left on a file whose permissions are `now`.
     pub(crate) fn expected_mode(&self, now: Option<Ownership>) -> u32 {
         match self.adopted.zip(now) {
@@ -71,33 +88,42 @@ impl Access {
         file.set_permissions(Permissions::from_mode(mode))
     }
 
-    /// Gives a file as much of `wanted` as the agent may. Returns a mode with which the server can read it.
-    fn keep(&self, file: &File, wanted: Ownership) -> io::Result<u32> {
-        let Err(error) = fchown(file, Some(wanted.user), Some(wanted.group)) else {
-            return Ok(wanted.mode);
-        };
+    /// Gives a file as much of `wanted` as the agent may. Returns its owners, and a mode with which the server can
+    /// read it.
+    fn assign(&self, file: &File, wanted: Ownership) -> io::Result<Ownership> {
+        if fchown(file, Some(wanted.user), Some(wanted.group)).is_ok() {
+            return Ok(wanted);
+        }
         if let Err(error) =
             fchown(file, None, Some(wanted.group)).or_else(|_| fchown(file, None, self.group))
         {
             tracing::debug!(%error, "the file keeps the agent's group");
         }
         let (user, group) = file.metadata().map(|found| (found.uid(), found.gid()))?;
-        if (user, group) == (wanted.user, wanted.group) {
-            return Ok(wanted.mode);
-        }
-        let mode = wanted.mode_under(user, group, is_member(wanted.user, group));
-        let former = format!("{}:{} {:04o}", wanted.user, wanted.group, wanted.mode);
-        if self.has_secret && wanted.gains_readers(mode, group) {
-            let reason = format!(
-                "its secret would gain readers; run `chown {}:GROUP` and `chmod g+r` on it, with a group of \
-                 both the server and the agent",
-                wanted.user
-            );
+        Ok(Ownership {
+            mode: wanted.mode_under(user, group, is_member(wanted.user, group)),
+            user,
+            group,
+        })
+    }
+
+    /// Like [`Access::assign`], but returns only the mode, and never exposes a secret.
+    fn keep(&self, file: &File, wanted: Ownership) -> io::Result<u32> {
+        let now = self.assign(file, wanted)?;
+        if self.has_secret && wanted.gains_readers(now.mode, now.group) {
+            let reason = format!("its secret would gain readers: {REMEDY}");
             return Err(io::Error::new(ErrorKind::PermissionDenied, reason));
         }
-        let now = format!("{user}:{group} {mode:04o}");
-        tracing::warn!(%error, former, now, "cannot keep the ownership of a file; it stays readable for the server");
-        Ok(mode)
+        if now != wanted {
+            let [former, now] =
+                [wanted, now].map(|one| format!("{}:{} {:04o}", one.user, one.group, one.mode));
+            tracing::warn!(
+                former,
+                now,
+                "cannot keep the ownership of a file; it stays readable for the server"
+            );
+        }
+        Ok(now.mode)
     }
 }
 

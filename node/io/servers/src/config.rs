@@ -22,6 +22,8 @@ pub struct Server {
     pub rewritten: Patterns,
     /// The secrets file.
     pub secrets: Option<PathBuf>,
+    /// The channels that share the secrets file, if their names differ. A secret then needs `channels`.
+    pub mixed_channels: Vec<String>,
     pub variables: BTreeMap<String, Value>,
 }
 

@@ -59,6 +59,8 @@ struct Rendering {
     files: Vec<Rendered>,
     /// Set if these are the retained files, because rendering has failed.
     error: Option<String>,
+    /// Set if a secret in the files also serves channels of another name.
+    exposure: Option<String>,
 }
 
 #[derive(Default)]
@@ -93,17 +95,27 @@ impl Deployer {
         let guard = CancelOnDrop::default();
         let (candidate, cancelled) = (version.clone(), guard.0.clone());
         let staged = self.blocking(move |this, state| {
-            let rendered = &state.candidate.insert(this.render(&candidate, &state.site)?).files;
-            let tree = this.tree(&candidate.staged, rendered)?.cancel_on(&cancelled);
+            let rendering = state.candidate.insert(this.render(&candidate, &state.site)?);
+            let mut tree = this.tree(&candidate.staged, &rendering.files)?.cancel_on(&cancelled);
             // A renamed or misspelled block would remove every managed file.
             if let Some(block) = this.server.instance().and_then(|one| one.block.as_ref())
                 && tree.digests.is_empty()
-                && arrival == Arrival::Release
+                && matches!(arrival, Arrival::Release | Arrival::Start)
                 && !state.site.has_installed(&tree)
             {
                 let reason =
                     this.server.label(format!("the version has no `files \"{block}\"` block"));
                 return Err(StageError::Check { reason });
+            }
+            // A start or a rollback must not leave a server without its files, so the scan reports these instead.
+            if arrival == Arrival::Release && !candidate.is_rollback {
+                if let Some(reason) = &rendering.exposure {
+                    return Err(StageError::Template { reason: this.server.label(reason) });
+                }
+                let exposure = state.site.exposure(&mut tree);
+                if let Some(reason) = exposure.map_err(|error| this.disk_error(&error))? {
+                    return Err(StageError::Check { reason: this.server.label(reason) });
+                }
             }
             state.site.stage(tree, candidate.is_rollback).map_err(|error| this.disk_error(&error))
         });
@@ -317,7 +329,8 @@ impl Deployer {
             site.home().iter().for_each(output::trim_all);
             let error = live.as_ref().and_then(|live| live.error.as_ref());
             let error = error.map(|error| format!("an earlier rendering is in use: {error}"));
-            let all = error.into_iter().chain(site.drift());
+            let exposure = live.as_ref().and_then(|live| live.exposure.clone());
+            let all = error.into_iter().chain(exposure).chain(site.drift());
             let drift = all.reduce(|all, one| format!("{all}; {one}"));
             Ok(Scan { drift: drift.map(|all| this.server.label(all)), edits: site.edits().clone() })
         });
@@ -327,7 +340,7 @@ impl Deployer {
     /// Makes the next install render and restore the files again, and reload a server that may differ from them.
     pub async fn require_repair(&self) -> Result<(), StageError> {
         self.blocking(|this, State { site, live, .. }| {
-            live.take_if(|live| live.error.is_some());
+            live.take_if(|live| live.error.is_some() || live.exposure.is_some());
             site.require_repair().map_err(|error| this.disk_error(&error))
         })
         .await
@@ -341,7 +354,7 @@ impl Deployer {
     fn render(&self, version: &Deployment, site: &Site) -> Result<Rendering, StageError> {
         let digest = version.digest;
         let error = match render(&version.staged, &self.server, &self.node) {
-            Ok(files) => return Ok(Rendering { digest, files, error: None }),
+            Ok((files, exposure)) => return Ok(Rendering { digest, files, error: None, exposure }),
             Err(error) => error,
         };
         match site.home().ok().and_then(|home| renderings::find(&home, digest)) {
@@ -350,7 +363,7 @@ impl Deployer {
                     [] => error,
                     names => format!("it has the former value of {}; {error}", names.join(", ")),
                 };
-                Ok(Rendering { digest, files, error: Some(error) })
+                Ok(Rendering { digest, files, error: Some(error), exposure: None })
             }
             None => Err(StageError::Template { reason: self.server.label(error) }),
         }

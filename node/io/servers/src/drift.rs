@@ -5,8 +5,11 @@ use std::os::unix::fs::MetadataExt as _;
 
 use cairn_core::files::{Edits, Entry, Found, Manifest};
 use cairn_template::Patterns;
+use cairn_types::text::name_list;
 
+use crate::access::{Access, REMEDY};
 use crate::root::Root;
+use crate::tree::Tree;
 
 const NAMED_MAX: usize = 3;
 
@@ -26,6 +29,8 @@ pub(crate) struct Scanner {
     files: BTreeMap<String, Entry>,
     /// The paths of the files with secrets.
     secret: BTreeSet<String>,
+    /// The adopted files that should not be world-readable.
+    private: BTreeMap<String, Access>,
     cache: Cache,
 }
 
@@ -34,8 +39,23 @@ pub(crate) struct Scanner {
 struct Cache(BTreeMap<String, (Stamp, Found)>);
 
 impl Scanner {
-    pub(crate) fn new(files: BTreeMap<String, Entry>, secret: BTreeSet<String>) -> Scanner {
-        Scanner { files, secret, cache: Cache::default() }
+    pub(crate) fn new(files: BTreeMap<String, Entry>, tree: &Tree<'_>) -> Scanner {
+        let all = files
+            .iter()
+            .map(|(path, entry)| (path.clone(), tree.adopted_access(path, entry.adopted)));
+        let private = all.filter(|(_, access)| access.is_adopted_private()).collect();
+        Scanner { files, secret: tree.secret.clone(), private, cache: Cache::default() }
+    }
+
+    /// Describes the private files that the agent has made world-readable, with the remedy.
+    pub(crate) fn exposure(&self, root: &Root) -> Option<String> {
+        let exposed = self.private.iter().filter(|(path, access)| {
+            let now = root.ownership(path).ok().flatten();
+            now.is_some_and(|now| now.mode & 0o004 != 0) && access.expected_mode(now) & 0o004 != 0
+        });
+        let paths = Vec::from_iter(exposed.map(|(path, _)| path));
+        (!paths.is_empty())
+            .then(|| format!("{} became world-readable: {REMEDY}", name_list(&paths)))
     }
 
     pub(crate) fn is_empty(&self) -> bool {

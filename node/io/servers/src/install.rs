@@ -40,6 +40,36 @@ impl Install<'_> {
         Ok(())
     }
 
+    /// Returns the adopted files that an install would replace with exposed ones. It changes none.
+    pub(crate) fn exposed(&self, manifest: &Manifest) -> Result<Vec<&str>> {
+        let mut paths = Vec::new();
+        if manifest.changes(&self.tree.digests).is_empty() {
+            return Ok(paths);
+        }
+        for (path, &digest) in &self.tree.digests {
+            let location = self.locate(path);
+            // The install reports a path that cannot be inspected.
+            let now = self.home.ownership(&location).ok().flatten();
+            let entry = manifest.files.get(path).or(manifest.left.get(path));
+            let adopted = self.refresh(&mut entry.map_or(now, |entry| entry.adopted), now);
+            let access = self.tree.adopted_access(path, adopted);
+            if !access.is_adopted_private() {
+                continue;
+            }
+            let is_left_to_server = now.is_some()
+                && self.tree.rewritten.matches(path)
+                && entry.is_some_and(|entry| entry.desired == Some(digest));
+            let installed = Found::File { digest: Some(digest), mode: access.expected_mode(now) };
+            if !is_left_to_server
+                && self.home.inspect(&location)? != installed
+                && self.home.with_trial_file(&location, |file| access.would_expose(file))?
+            {
+                paths.push(path.as_str());
+            }
+        }
+        Ok(paths)
+    }
+
     /// Updates the selected files. One that fails does not keep the others from being updated.
     pub(crate) fn run(&self, manifest: &mut Manifest, select: impl Fn(&str) -> bool) -> Result<()> {
         let paths = manifest.files.keys().filter(|path| select(path)).cloned();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cairn_runtime::stage::Staged;
 use cairn_template::{Name, Template, Value};
+use cairn_types::text::name_list;
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Identity, Server};
@@ -21,14 +22,16 @@ pub(crate) struct Rendered {
     pub(crate) has_secret: bool,
 }
 
-/// Renders the templates that `server` installs. It blocks, and its errors quote no value.
+/// Renders the templates that `server` installs, and describes any exposure of their secrets to other channels. It
+/// blocks, and its errors quote no value.
 pub(crate) fn render(
     staged: &Staged,
     server: &Server,
     node: &Identity,
-) -> Result<Vec<Rendered>, String> {
+) -> Result<(Vec<Rendered>, Option<String>), String> {
     let param = |name: &str| staged.param(name).map(Value::from);
-    let mut renderer = Renderer { server, node, param: &param, secrets: None };
+    let mut renderer =
+        Renderer { server, node, param: &param, secrets: None, unscoped: BTreeSet::new() };
     let (mut all, mut size) = (Vec::new(), 0);
     let files = staged.content().files();
     for file in files.filter(|file| file.is_template && server.target(file.path).is_some()) {
@@ -41,7 +44,7 @@ pub(crate) fn render(
         }
         all.push(rendered);
     }
-    Ok(all)
+    Ok((all, renderer.exposure()))
 }
 
 /// Returns the secrets that the server's templates use, and that its secrets file does not supply.
@@ -70,9 +73,23 @@ struct Renderer<'a> {
     param: &'a dyn Fn(&str) -> Option<Value>,
     /// Read on first use, so that a broken secrets file does not block a version without secrets.
     secrets: Option<Result<Secrets, String>>,
+    /// The secrets without `channels` that have been used.
+    unscoped: BTreeSet<String>,
 }
 
 impl Renderer<'_> {
+    fn exposure(&self) -> Option<String> {
+        let Server { mixed_channels, secrets, .. } = self.server;
+        let file =
+            secrets.as_ref().filter(|_| !mixed_channels.is_empty() && !self.unscoped.is_empty())?;
+        Some(format!(
+            "each of {} can use {}; in {}, add `channels = [\"RULESET/CHANNEL\"]` with those that may",
+            name_list(mixed_channels),
+            name_list(&Vec::from_iter(&self.unscoped)),
+            file.display()
+        ))
+    }
+
     fn file(&mut self, path: &str, bytes: &[u8]) -> Result<Rendered, String> {
         let mut has_secret = false;
         let text = Template::parse(path, bytes).and_then(|template| {
@@ -101,7 +118,10 @@ impl Renderer<'_> {
             Name::Secret(name) => {
                 let file = server.secrets.as_deref().ok_or("the agent has no --secrets file")?;
                 let secrets = self.secrets.get_or_insert_with(|| Secrets::read(file));
-                secrets.as_ref().map_err(String::clone)?.value(name, &server.channel, path)?
+                let secrets = secrets.as_ref().map_err(String::clone)?;
+                self.unscoped
+                    .extend(secrets.lacks_channels(name).then(|| format!("secret.{name}")));
+                secrets.value(name, &server.channel, path)?
             }
         };
         Ok(Value::Text(text.to_owned()))
@@ -129,7 +149,8 @@ mod tests {
         };
         let node = &Identity { name: "n1".into(), zone: Some("eu".into()), ..Identity::default() };
         let param = |name: &str| (name == "pvp").then_some(Value::Bool(true));
-        let mut renderer = Renderer { server, node, param: &param, secrets: None };
+        let mut renderer =
+            Renderer { server, node, param: &param, secrets: None, unscoped: BTreeSet::new() };
         let rendered = renderer.file("c/a.cfg", source.as_bytes())?;
         Ok((String::from_utf8(rendered.bytes).unwrap(), rendered.has_secret))
     }

@@ -172,6 +172,24 @@ impl Root {
         })
     }
 
+    /// Calls `trial` with a temporary file that is created as a replacement of `path` would be. A folder that is
+    /// missing is not created: the file is then in the root.
+    pub(crate) fn with_trial_file<T>(
+        &self,
+        path: &str,
+        trial: impl Fn(&File) -> io::Result<T>,
+    ) -> Result<T> {
+        let run = |path| {
+            self.at("write", path, None, |dir, _| {
+                remove_temporary(dir);
+                let file = open_at(dir, TEMPORARY, OFlags::WRONLY | OFlags::CREATE | OFlags::EXCL)?;
+                remove_temporary(dir);
+                trial(&file)
+            })
+        };
+        if_exists(run(path))?.map_or_else(|| run(TEMPORARY), Ok)
+    }
+
     /// Renames an entry. Missing folders above `to` are private.
     pub(crate) fn rename(&self, from: &str, to: &str) -> Result<()> {
         self.at("move", from, None, |dir, name| {

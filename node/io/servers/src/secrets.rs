@@ -1,11 +1,13 @@
 //! The host's secrets file. Its errors are gossiped, so they quote nothing from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use toml::de::{DeTable, DeValue};
+
+use crate::config::{Layout, Server};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const SHAPE: &str = "a secret is a `[NAME]` table with `value = \"…\"`, `files = [\"BLOCK/PATH\"]` \
@@ -26,6 +28,24 @@ pub fn validate(path: &Path) -> Result<(), String> {
     Secrets::read(path).map(drop)
 }
 
+/// Sets [`Server::mixed_channels`]. `lobby/prod` and `hunt/prod` have the same name.
+pub(crate) fn mark_mixed_channels(servers: &mut [Server]) {
+    let mut by_file = BTreeMap::<_, Vec<&mut Server>>::new();
+    for server in servers.iter_mut().filter(|server| !matches!(server.layout, Layout::None)) {
+        if let Some(file) = server.secrets.clone() {
+            by_file.entry(fs::canonicalize(&file).unwrap_or(file)).or_default().push(server);
+        }
+    }
+    for sharers in by_file.into_values() {
+        let channels = BTreeSet::from_iter(sharers.iter().map(|server| server.channel.clone()));
+        if BTreeSet::from_iter(channels.iter().map(|one| one.rsplit('/').next())).len() > 1 {
+            for server in sharers {
+                server.mixed_channels = channels.iter().cloned().collect();
+            }
+        }
+    }
+}
+
 impl Secrets {
     pub(crate) fn read(path: &Path) -> Result<Secrets, String> {
         let file = path.display();
@@ -43,6 +63,11 @@ impl Secrets {
             secrets.insert(name.get_ref().to_string(), secret);
         }
         Ok(Secrets(secrets))
+    }
+
+    /// Returns whether every channel may use a secret.
+    pub(crate) fn lacks_channels(&self, name: &str) -> bool {
+        self.0.get(name).is_some_and(|secret| secret.channels.is_none())
     }
 
     /// Returns a secret, if the file at `path` in a version of `channel` may use it.

@@ -89,6 +89,7 @@ impl Args {
             servers.extend(instances::read(&file, &common, &self.health)?);
             overlap::check(&servers, &[reserved, &[("--instances", Some(&*file))]].concat())?;
         }
+        secrets::mark_mixed_channels(&mut servers);
         Ok(servers)
     }
 

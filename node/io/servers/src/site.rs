@@ -24,8 +24,9 @@ use cairn_core::files::{Changes, Deviation, Edits, Manifest, Ownership, is_rever
 use cairn_merkle::Digest;
 use cairn_store::StoreError;
 use cairn_types::clock::wall_ms;
+use cairn_types::text::name_list;
 
-use crate::access::Access;
+use crate::access::{Access, REMEDY};
 use crate::config::{Layout, SECRETS_MARKER, Server};
 use crate::drift::Scanner;
 use crate::install::Install;
@@ -178,6 +179,18 @@ impl Site {
         self.manifest.history.contains(&tree.name())
     }
 
+    /// Describes the private files that installing `tree` would expose, with the remedy.
+    pub(crate) fn exposure(&mut self, tree: &mut Tree<'_>) -> Result<Option<String>> {
+        if self.versions.is_some() {
+            return Ok(None);
+        }
+        let home = self.configure(tree)?;
+        let install = Install { home: &home, prefix: "", tree, time_ms: wall_ms() };
+        let paths = install.exposed(&self.manifest)?;
+        Ok((!paths.is_empty())
+            .then(|| format!("{} would gain readers: {REMEDY}", name_list(&paths))))
+    }
+
     /// Prepares a candidate. If it needs the check, returns a folder with its files, and their changes.
     pub(crate) fn stage(
         &mut self,
@@ -279,8 +292,7 @@ impl Site {
                 warn(restored, "cannot restore a file; reporting it as drift");
             }
         }
-        self.scanner
-            .get_or_insert_with(|| Scanner::new(self.manifest.files.clone(), tree.secret.clone()));
+        self.scanner.get_or_insert_with(|| Scanner::new(self.manifest.files.clone(), &tree));
         if self.server.hooks.reload.is_none() {
             self.manifest.mark_loaded();
         } else if self.manifest.pending.is_none() {
@@ -421,7 +433,14 @@ impl Site {
         let folder = self.home.join(if self.versions.is_some() { "current" } else { "" });
         let known = self.manifest.edits.clone();
         let drift = match Root::open(&folder) {
-            Ok(root) => scanner.scan(&root, &self.server.rewritten, &mut self.manifest, wall_ms()),
+            Ok(root) => {
+                let drift =
+                    scanner.scan(&root, &self.server.rewritten, &mut self.manifest, wall_ms());
+                drift
+                    .into_iter()
+                    .chain(scanner.exposure(&root))
+                    .reduce(|all, one| format!("{all}; {one}"))
+            }
             Err(error) => {
                 self.manifest.observe_edits(scanner.paths());
                 Some(cairn_types::text::with_sources(&error))

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use cairn_harness::slot;
 
 use super::{CANARY, files_containing};
-use crate::control::fixture::{Cluster, PROD, assert_contains, exit};
+use crate::control::fixture::{Cluster, PROD, assert_contains, eventually, exit};
 
 const PASSWORD: &str = "correct-horse-battery";
 
@@ -88,4 +88,53 @@ async fn missing_secret_rejects_a_release_but_not_a_rollback() -> Result<()> {
         &["lobby: an earlier rendering", "the former value of secret.rcon"],
     )?;
     assert_rendered(&cluster, 1)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn secret_without_channels_beside_staging_rejects_only_a_new_version() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    let (cli, secrets) = (cluster.cli(0)?, cluster.path("secrets.toml"));
+    let secret = format!("[rcon]\nvalue = '{PASSWORD}'\nfiles = ['config/server.cfg']\n");
+    fs::write(&secrets, &secret)?;
+    fs::set_permissions(&secrets, Permissions::from_mode(0o600))?;
+    for major in 1..=3 {
+        let text = format!("{major} ${{secret.rcon}}");
+        cluster.publish_config(&format!("{major}.0.0"), &[("server.cfg", &text)]).await?;
+    }
+    let setting = format!("CAIRN_SECRETS={}", secrets.display());
+    let add_host = async |cluster: &mut Cluster, agent| {
+        let files = format!("CAIRN_FILES={}", cluster.host_path(agent, "files").display());
+        cluster.add_agent(&[PROD, "hunt/staging"], &[&files, &setting]).await
+    };
+    let file = |cluster: &Cluster, agent| cluster.current_link(agent).join("config/server.cfg");
+    let exposure = ["each of hunt/prod, hunt/staging can use secret.rcon", "add `channels = ["];
+
+    // A running host rejects even the first release. It serves it after a restart, as does a new host.
+    add_host(&mut cluster, 1).await?;
+    assert_contains(
+        &cli.stderr(exit::ROLLED_BACK, "rollout 1.0.0 --reason test").await?,
+        &exposure,
+    )?;
+    ensure!(!file(&cluster, 1).exists());
+    cluster.agents[1].stop().await?;
+    cluster.launch(1).await?;
+    add_host(&mut cluster, 2).await?;
+    for agent in [1, 2] {
+        eventually(async || {
+            cluster.assert_file(file(&cluster, agent), &format!("1 {PASSWORD}"))?;
+            assert_contains(&cluster.status(agent).await?.to_string(), &exposure)
+        })
+        .await?;
+    }
+    let error = cli.stderr(exit::ROLLED_BACK, "rollout 2.0.0 --reason test").await?;
+    assert_contains(&error, &["stage.template", exposure[0]])?;
+
+    fs::write(&secrets, format!("{secret}channels = ['{PROD}']"))?;
+    cluster.release(PROD, "3.0.0").await?;
+    cluster.cli(1)?.ok("repair").await?;
+
+    fs::write(&secrets, &secret)?;
+    assert_contains(&cli.stderr(0, "rollback --to 1.0.0 --reason test").await?, &exposure)?;
+    cluster.assert_file(file(&cluster, 1), &format!("1 {PASSWORD}"))
 }

@@ -10,6 +10,9 @@ use crate::status::ActivationRecord;
 pub enum Arrival {
     /// A new version. The check must accept it.
     Release,
+    /// The version that the channel had when this agent started. The check must accept it, but it is not refused for
+    /// a setting of the host that exposes its files.
+    Start,
     /// A version that the channel had before, and this node has not served. It is still checked, because every node may
     /// have rejected that version, but a check that cannot run does not block it.
     Rollback,
@@ -19,21 +22,33 @@ pub enum Arrival {
 
 impl Arrival {
     /// Classifies `digest`, given the channel's record and the versions that this node has served (`kept`).
+    /// `started_ms` is the wall time of the agent's start.
     #[must_use]
     pub fn of(
         digest: Digest,
         record: Option<&ChannelRecord>,
         kept: &[ActivationRecord],
+        started_ms: u64,
     ) -> Arrival {
         if kept.iter().any(|kept| kept.digest == digest) {
             return Arrival::AlreadyServed;
         }
         let chain = record.iter().flat_map(|record| &record.chain);
-        let mut directives = chain.filter_map(|signed| Directive::decode(&signed.body).ok());
+        let directives =
+            Vec::from_iter(chain.filter_map(|signed| Directive::decode(&signed.body).ok()));
         let was_live =
-            directives.any(|one| one.prior.iter().any(|earlier| earlier.digest == digest));
+            directives.iter().any(|one| one.prior.iter().any(|earlier| earlier.digest == digest));
         let is_rollback = record.is_some_and(|record| record.kind_of(digest).is_rollback());
-        if was_live || is_rollback { Arrival::Rollback } else { Arrival::Release }
+        // Only the time tells a new host from one that has waited for the channel's first release. Clock skew
+        // decides no more than whether an exposure is refused or reported.
+        let predates = |one: &Directive| one.target.digest == digest && one.time_ms < started_ms;
+        if was_live || is_rollback {
+            Arrival::Rollback
+        } else if kept.is_empty() && directives.iter().any(predates) {
+            Arrival::Start
+        } else {
+            Arrival::Release
+        }
     }
 }
 

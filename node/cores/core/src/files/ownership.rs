@@ -51,6 +51,12 @@ impl Ownership {
         let before = if group == self.group { self.mode } else { self.mode & !0o070 };
         self.mode & READ == 0 && mode & !before & 0o044 != 0
     }
+
+    /// Returns whether `mode` and `group` expose a file: one with a secret to any new reader, and another to everyone.
+    #[must_use]
+    pub fn is_exposed_by(self, mode: u32, group: u32, has_secret: bool) -> bool {
+        self.gains_readers(mode, group) && (has_secret || mode & READ != 0)
+    }
 }
 
 #[cfg(test)]
@@ -92,6 +98,16 @@ mod tests {
             let actual = file(mode).mode_under(3, group, is_member);
             assert_eq!(actual, expected, "{mode:o}");
             assert_eq!(file(mode).gains_readers(actual, group), gains_readers, "{mode:o}");
+        }
+    }
+
+    #[test]
+    fn a_shared_group_exposes_only_a_secret() {
+        for (before, after, expected) in
+            [(0o600, 0o660, [false, true]), (0o600, 0o604, [true; 2]), (0o644, 0o644, [false; 2])]
+        {
+            let actual = [false, true].map(|secret| file(before).is_exposed_by(after, 2, secret));
+            assert_eq!(actual, expected, "{before:o} to {after:o}");
         }
     }
 }

@@ -107,6 +107,7 @@ fn server(
         probe: health.instance_config(&table)?,
         rewritten,
         secrets: secrets.or_else(|| common.secrets.clone()),
+        mixed_channels: Vec::new(),
         variables: variables.iter().map(variable).collect::<Result<_, _>>()?,
     })
 }

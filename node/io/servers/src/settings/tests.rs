@@ -49,6 +49,20 @@ fn flags_give_one_server_for_each_channel() {
 }
 
 #[test]
+fn channels_are_mixed_only_if_they_share_a_secrets_file_and_differ_in_name() {
+    for (flags, channels, expected) in [
+        ("--files @/out --secrets @/private", "a/prod b/prod", ""),
+        ("--files @/out --secrets @/alias/../private", "a/test", "a/test ttd/prod"),
+        ("--files @/out", "a/test", ""),
+        ("--health-command true --secrets @/private", "a/test", ""),
+    ] {
+        let instances = format!("{LOBBY}secrets = 'private'");
+        let all = servers(flags, &Vec::from_iter(channels.split(' ')), &instances).unwrap();
+        assert!(all.iter().all(|server| server.mixed_channels.join(" ") == expected), "{flags}");
+    }
+}
+
+#[test]
 fn invalid_flags_are_refused() {
     for (flags, channel, expected) in [
         ("--on-activate true", "a/b", "--files (CAIRN_FILES) is missing"),
