@@ -67,6 +67,7 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, StatusCode};
 use cairn_agent::agent::AgentHandle;
+use cairn_gossip::channel_names::ALL_CHANNELS;
 use cairn_runtime::live::Live;
 use cairn_types::channels::Channel;
 use cairn_types::problem::Problem;
@@ -193,14 +194,12 @@ impl Api {
     /// 404 otherwise, because a mistyped channel would reach no consumer. 503 until the agent has
     /// synchronized.
     pub async fn check_event_channel(&self, name: &str) -> Result<(), Problem> {
-        if name == cairn_gossip::channel_names::ALL_CHANNELS {
+        let served = self.agent.channels();
+        if name == ALL_CHANNELS || served.iter().any(|channel| channel == name) {
             return Ok(());
         }
-        let (served, known) = (
-            self.agent.channels(),
-            self.agent.event_channel(name).await.map_err(Problem::stopped)?,
-        );
-        if known.has_record || served.iter().any(|channel| channel == name) {
+        let known = self.agent.event_channel(name).await.map_err(Problem::stopped)?;
+        if known.has_record {
             return Ok(());
         }
         if !known.is_synchronized {
