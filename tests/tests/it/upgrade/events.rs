@@ -56,7 +56,9 @@ async fn channel_names_pass_through_the_previous_release() -> Result<()> {
     let old = fleet.prepare(region).await?;
     let prod = fleet.prepare(Node::new(Role::SeedsOnly, &["hunt/prod"])).await?;
     let staging = fleet.prepare(Node::new(Role::SeedsOnly, &["hunt/staging"])).await?;
-    fleet.agents[prod].set_binary(BINARY.into());
+    let ephemeral = Node::new(Role::SeedsOnly, &["hunt/staging"]).settings(&["--ephemeral"]);
+    let sidecar = fleet.prepare(ephemeral).await?;
+    [prod, sidecar].into_iter().for_each(|new| fleet.agents[new].set_binary(BINARY.into()));
     fleet.start_all().await?;
     let mut games = Vec::new();
     for agent in &fleet.agents {
@@ -67,6 +69,10 @@ async fn channel_names_pass_through_the_previous_release() -> Result<()> {
         let (api, key) = (fleet.api(agent)?, [("idempotency-key", payload)]);
         http::send(api, "POST", "/v1/events", &key, event.to_string()).await?.ok()
     };
+    // A controller of the previous release accepts a forwarded event, and drops its names.
+    publish(&fleet, sidecar, "forwarded", 0).await?;
+    fleet.await_events().await?;
+    fleet.stop(sidecar).await?;
     let first = publish(&fleet, staging, "before", 1).await?;
     fleet.await_events().await?;
     fleet.stop(staging).await?;
@@ -92,7 +98,11 @@ async fn channel_names_pass_through_the_previous_release() -> Result<()> {
     publish(&fleet, old, "last", 3).await?;
     for (agent, expected) in [(old, "test"), (prod, "real"), (staging, "test")] {
         games[agent].read_through(&fleet.agents[agent], "last").await?;
-        assert_eq!(games[agent].payloads(), ["before", expected, "last"], "agent {agent}");
+        assert_eq!(
+            games[agent].payloads(),
+            ["forwarded", "before", expected, "last"],
+            "agent {agent}"
+        );
         assert!(games[agent].gaps.is_empty(), "{:?}", games[agent]);
     }
     Ok(())

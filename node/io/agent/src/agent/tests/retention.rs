@@ -4,13 +4,13 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime};
 
 use cairn_core::Gap;
-use cairn_gossip::{Cursor, Epoch, Write};
+use cairn_gossip::{ChannelNames, Cursor, Epoch, Write};
 use cairn_store::{Persist, StateDir, Store, TicketId, node_key};
 use cairn_trust::identity::sign_epoch;
 use cairn_types::status::LogStatus;
 
 use super::fleet::{Fleet, TIMEOUT, config, consumer, event, next};
-use crate::agent::{AgentHandle, Consumer};
+use crate::agent::{AgentHandle, Consumer, PublishEvent};
 
 async fn start_agent(fleet: &Fleet, age_max: Duration) -> AgentHandle {
     let dir = fleet.dir.path().join("node");
@@ -104,7 +104,8 @@ async fn events_accepted_before_learning_epoch_are_republished() {
 async fn events_from_long_partition_stay_dead_lettered_until_republished() {
     let mut fleet = Fleet::start(1).await;
     let isolated = fleet.agents.remove(0);
-    let published = isolated.publish_event(event("spawn", "old")).await.unwrap();
+    let for_all = PublishEvent { names: Some(ChannelNames::ALL), ..event("spawn", "old") };
+    let published = isolated.publish_event(for_all).await.unwrap();
     isolated.shutdown().await;
     let isolated = fleet.start_one(0).await;
     let (later, mut all) = start_in_later_epoch(&fleet, &isolated).await;
@@ -120,7 +121,9 @@ async fn events_from_long_partition_stay_dead_lettered_until_republished() {
     assert_eq!((dead_letters.len(), dead_letters[0].0), (1, published.dot));
     assert!(all.try_recv().is_none());
     assert_eq!(isolated.republish_dead_letters().await.unwrap(), 1);
-    assert_eq!(next(&mut all).await.event.payload, "old");
+    let republished = next(&mut all).await.event;
+    assert_eq!(republished.payload, "old");
+    assert_eq!(republished.routing.names, ChannelNames::ALL, "it keeps its recipients");
     await_log(&isolated, |log| log.set_aside == 0 && log.problem.is_none()).await;
     later.shutdown().await;
     isolated.shutdown().await;
