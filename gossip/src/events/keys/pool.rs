@@ -60,15 +60,15 @@ impl Pool {
             earlier.push(first);
             entry = ranked(key, earlier.len());
         }
-        let mut rank = 0;
-        if !earlier.iter().any(covers) {
-            self.first.put(entry, copy);
-            // Each entry of a key has another id of names, so their number fits.
-            rank = earlier.len() as u16;
-        }
+        let has_entry = !earlier.iter().any(covers);
+        // Each entry of a key has another id of names, so their number fits.
+        let rank = if has_entry { earlier.len() as u16 } else { 0 };
         let uses = self.uses.entry(dot.stream).or_insert_with(|| Uses::new(&self.paging));
         uses.push(KeyUse { seq: dot.seq, position: copy.position, key, names: copy.names, rank });
         self.uses_count += 1;
+        if has_entry {
+            self.first.put(entry, copy);
+        }
         earlier
     }
 
