@@ -96,13 +96,11 @@ async fn channel_names_pass_through_the_previous_release() -> Result<()> {
     fleet.start(old).await?;
     fleet.start(staging).await?;
     publish(&fleet, old, "last", 3).await?;
-    for (agent, expected) in [(old, "test"), (prod, "real"), (staging, "test")] {
+    // The first game got staging's event from the previous release, and now also gets the one that it displaced.
+    for (agent, grants) in [(old, &["test", "real"][..]), (prod, &["real"]), (staging, &["test"])] {
         games[agent].read_through(&fleet.agents[agent], "last").await?;
-        assert_eq!(
-            games[agent].payloads(),
-            ["forwarded", "before", expected, "last"],
-            "agent {agent}"
-        );
+        let expected = [&["forwarded", "before"], grants, &["last"]].concat();
+        assert_eq!(games[agent].payloads(), expected, "agent {agent}");
         assert!(games[agent].gaps.is_empty(), "{:?}", games[agent]);
     }
     Ok(())

@@ -104,9 +104,11 @@ impl Harness {
             Some((_, key)) => self.first_copies.entry(key.n).or_default(),
             None => &mut unkeyed,
         };
+        let names = header.events[0].names.clone();
+        // An event that has the same names and is not suppressed stands for another key.
+        earlier.retain(|first| suppressed || first.names != names);
         self.log.push(self.next_position, header, &[suppressed], earlier);
         if !suppressed {
-            let names = header.events[0].names.clone();
             earlier.push(Repeat { index: 0, first: Some(dot), names });
         }
         self.next_position += 1;
