@@ -8,7 +8,7 @@
 //! Only the events that share a channel name with a consumer count for it: no other may reach it, or stand in for one
 //! with the same key.
 //!
-//! Runs with disasters also record gaps. A gap exempts exactly the events that it skipped. It may carry a
+//! Runs with disasters or restores also record gaps. A gap exempts exactly the events that it skipped. It may carry a
 //! count only if its streams have had an event on the consumer's topics since, and that count includes
 //! the skipped events. An event whose copies were all destroyed is exempt, but a destroyed timer firing requires
 //! a gap.
@@ -68,7 +68,7 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
     let mut names = Names::default();
     // The events that have been written since each waiting consumer's first request.
     let mut awaited: BTreeMap<ConsumerIndex, Vec<Dot>> = BTreeMap::new();
-    let destroyed = history.destroyed();
+    let (destroyed, mut has_disaster) = (history.destroyed(), false);
     for (index, entry) in history.entries().iter().enumerate() {
         match &entry.observation {
             Observation::Due { key, topic } => {
@@ -80,6 +80,7 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             Observation::Published { dot, topic, key, .. } => {
                 events.insert(*dot, (topic, key.as_ref(), ACCEPTED));
             }
+            Observation::Destroyed { .. } => has_disaster = true,
             Observation::Subscribed { consumer } => _ = awaited.insert(*consumer, Vec::new()),
             Observation::SessionOpened { consumer, from, topics, .. } => {
                 let mut later = awaited.remove(consumer).into_iter().flatten();
@@ -89,13 +90,14 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
                     );
                     found.push(Violation { invariant: "I2", at: entry.at, message });
                 }
+                // A node that has replaced lost ones may not have known of events written before the subscription.
+                let earlier = written.iter().filter(|_| has_disaster);
                 consumers.entry(*consumer).or_insert_with(|| Subscriber {
                     since: index,
                     from: from.as_ref(),
                     topics,
-                    // The consumer's node may not have known of events written before the subscription.
-                    dots: written.keys().copied().collect(),
-                    keys: (written.iter())
+                    dots: earlier.clone().map(|(dot, _)| *dot).collect(),
+                    keys: earlier
                         .filter_map(|(dot, (_, key))| {
                             key.filter(|_| names.are_shared(consumer, dot))
                         })

@@ -197,9 +197,7 @@ impl World {
                 self.queue.add(at, SimEvent::Timer { node, boot, token });
             }
             Output::Persist { ticket, writes } => {
-                if self.config.has_disasters {
-                    writes.iter().for_each(|write| self.record_own_events(index, write));
-                }
+                writes.iter().for_each(|write| self.record_own_events(index, write));
                 let changes = writes.into_iter().map(Change::Replica).collect();
                 self.submit(index, Requester::Replica(ticket), changes);
             }
