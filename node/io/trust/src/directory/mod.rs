@@ -175,7 +175,7 @@ mod tests {
         let changed = change.commit(&draft, &root).unwrap();
         assert_eq!(fs::read(&path).unwrap(), changed.signed().encode());
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o644);
-        assert_eq!(fs::read_dir(&dir).unwrap().count(), files, "no temporary file is left");
+        assert_eq!(fs::read_dir(&dir).unwrap().count(), files + 1, "only the history is new");
         assert_eq!(Change::begin(&dir).unwrap().keyring().list().serial, 2);
     }
 
