@@ -41,7 +41,8 @@ async fn staging_timer_does_not_reach_production() -> Result<()> {
     }
     release_timer(&cluster, STAGING, "").await?;
     assert_eq!(cluster.receive(0, "game", |_| true).await?[0]["channel"], STAGING);
-    cluster.publish_event(0, "last").await?;
+    let marker = json!({"topic": "t", "channel": "*", "payload": "last"});
+    cluster.post(0, "/v1/events", None, &marker).await?.ok()?;
     assert_eq!(cluster.payloads(1, "game").await?, json!(["last"]));
     Ok(())
 }
