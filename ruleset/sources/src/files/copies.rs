@@ -46,7 +46,8 @@ pub(super) fn originals(name: &str) -> Vec<String> {
         let ended = ENDINGS.iter().filter_map(|end| bare.strip_suffix(end));
         let ended = ended.filter(|original| original.contains('.'));
         let ended = ended.flat_map(|original| [original, original.trim_start_matches('.')]);
-        let whole = edited(&name).chain(ended).chain(without_word(&name)).map(str::to_owned);
+        let whole = edited(&name).chain(ended).chain(without_word(&name));
+        let whole = whole.chain(name.strip_prefix("Copy of ")).map(str::to_owned);
         let infixed = name
             .rsplit_once('.')
             .and_then(|(stem, extension)| Some(format!("{}.{extension}", without_word(stem)?)));
@@ -77,7 +78,7 @@ pub(super) fn guesses<'a>(name: &str, extensions: impl Iterator<Item = &'a str>)
 /// Removes a final counter or date, and any punctuation around it.
 fn without_number(name: &str) -> &str {
     name.trim_end_matches(|c: char| {
-        c.is_ascii_digit() || SEPARATORS.contains(&c) || "~:".contains(c)
+        c.is_ascii_digit() || SEPARATORS.contains(&c) || "~:@".contains(c)
     })
 }
 

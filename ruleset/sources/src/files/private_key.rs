@@ -2,8 +2,8 @@
 
 use memchr::memmem;
 
-/// The ends of the first line of PEM, OpenSSH and OpenPGP keys.
-const ARMORS: [&str; 2] = ["PRIVATE KEY-----", "PRIVATE KEY BLOCK-----"];
+/// The ends of the first line of PEM, OpenSSH, OpenPGP and OpenVPN keys.
+const ARMORS: [&str; 3] = ["PRIVATE KEY-----", "PRIVATE KEY BLOCK-----", "Static key V1-----"];
 const DASHES: &[u8] = b"-----";
 /// The starts of PuTTY's key files, and of Cairn's.
 const HEADERS: [&str; 3] = ["PuTTY-User-Key-File-", "cairn secret key v", "cairn cluster secret v"];
@@ -11,6 +11,11 @@ const HEADERS: [&str; 3] = ["PuTTY-User-Key-File-", "cairn secret key v", "cairn
 const PREFIXES: [&str; 2] = ["AGE-SECRET-KEY-1", "cairn-join-1."];
 /// Shorter than a line of any encoded key.
 const ENCODED_BYTES_MIN: usize = 40;
+
+/// The extensions of key files. Games also use `.key` for data.
+const EXTENSIONS: [&str; 3] = [".key", ".p12", ".pfx"];
+/// The length of a key of 128 bits in hexadecimal.
+const BARE_BYTES_MIN: usize = 32;
 
 const INTEGER: u8 = 0x02;
 const OCTET_STRING: u8 = 0x04;
@@ -31,6 +36,24 @@ pub(super) fn is_in(bytes: &[u8]) -> bool {
         || is_java_key_store(bytes)
 }
 
+/// Returns whether a key file holds a key that has no marker: only encoded data, or binary data under a private name.
+pub(super) fn is_bare(name: &str, bytes: &[u8]) -> bool {
+    let name = name.to_ascii_lowercase();
+    let Some(stem) = EXTENSIONS.iter().find_map(|end| name.strip_suffix(end)) else { return false };
+    let text = bytes.trim_ascii();
+    let is_encoded = || {
+        text.get(..BARE_BYTES_MIN).is_some_and(|start| start.iter().all(is_base64))
+            && text.iter().all(|byte| is_base64(byte) || b"\r\n".contains(byte))
+    };
+    text.len() >= BARE_BYTES_MIN
+        && !stem.split(['.', '-', '_']).any(|word| word.starts_with("pub"))
+        && (matches!(stem, "private" | "secret") && str::from_utf8(text).is_err() || is_encoded())
+}
+
+fn is_base64(byte: &u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"+/=".contains(byte)
+}
+
 /// Returns whether the armor line that ends at `at` is followed by data, as opposed to a placeholder or other text.
 fn is_armored_key(bytes: &[u8], at: usize) -> bool {
     let (before, rest) = (&bytes[..at - DASHES.len()], &bytes[at..]);
@@ -38,7 +61,6 @@ fn is_armored_key(bytes: &[u8], at: usize) -> bool {
         return false;
     }
     let (body, end) = rest.split_at(memmem::find(rest, DASHES).unwrap_or(rest.len()));
-    let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/=".contains(byte);
     let mut lines = body.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let starts_with_data = lines.next().is_some_and(<[u8]>::is_empty)
         && lines.next().is_some_and(|line| {
@@ -75,8 +97,8 @@ fn is_der_key(bytes: &[u8]) -> bool {
         (INTEGER, [0 | 1], SEQUENCE) => {
             second.first() == Some(&OID) && rest.first() == Some(&OCTET_STRING)
         }
-        // PKCS #12, with a plain or a shrouded key bag.
-        (INTEGER, [3], SEQUENCE) => [1, 2]
+        // PKCS #12, with a plain, a shrouded or a secret key bag.
+        (INTEGER, [3], SEQUENCE) => [1, 2, 5]
             .into_iter()
             .any(|bag| memmem::find(bytes, &[PKCS, &[12, 10, 1, bag]].concat()).is_some()),
         // PKCS #8, encrypted by a scheme of PKCS #5 or #12.
@@ -105,7 +127,9 @@ fn der_element(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
 
 fn is_java_key_store(bytes: &[u8]) -> bool {
     matches!(bytes, [0xfe, 0xed, 0xfe, 0xed, ..] | [0xce, 0xce, 0xce, 0xce, ..])
-        && memmem::find(bytes, JAVA_KEY_PROTECTOR).is_some()
+        && [JAVA_KEY_PROTECTOR, b"javax.crypto.SealedObject"]
+            .iter()
+            .any(|marker| memmem::find(bytes, marker).is_some())
 }
 
 #[cfg(test)]
@@ -147,6 +171,23 @@ mod tests {
             ("keys start with AGE-SECRET-KEY-1, and join strings with cairn-join-1.", false),
         ] {
             assert_eq!(is_in(&armored(text)), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_key_file_without_a_marker_differs_from_game_data() {
+        let (encoded, binary) = (armored("@\r\n@=\n"), [0x95; 64]);
+        for (name, bytes, expected) in [
+            ("master.key", &encoded[..], true),
+            ("server.PFX", &encoded, true),
+            ("secret.key", &binary, true),
+            ("public.key", &encoded, false),
+            ("digest.txt", &encoded, false),
+            ("chitin.key", &binary, false),
+            ("secret.key", b"name = the key of the secret door", false),
+            ("controls.key", b"forward=W\nback=S\nleft=A\nright=D\njump=J\n", false),
+        ] {
+            assert_eq!(is_bare(name, bytes), expected, "{name}");
         }
     }
 

@@ -62,9 +62,11 @@ impl Secrets {
             let name = globs::last(path);
             let beside =
                 |name: String| format!("{}{name}", &path[..path.len() - globs::last(path).len()]);
-            let mut originals = copies::originals(name).into_iter().map(beside);
-            let mut guesses =
-                copies::guesses(name, extensions.iter().copied()).into_iter().map(beside);
+            let names = copies::originals(name);
+            let mut originals = names.iter().cloned().map(beside);
+            let mut guesses = (names.iter().map(String::as_str).chain([name]))
+                .flat_map(|name| copies::guesses(name, extensions.iter().copied()))
+                .map(beside);
             let original =
                 originals.find(|one| exclude.matches(one) || is_secret(one)).or_else(|| {
                     guesses.find(|one| globs::names(&set.exclude, one) || is_secret(one))
@@ -133,12 +135,13 @@ fn classify(path: &str, bytes: &[u8], is_template: bool) -> Option<&'static str>
         }
         _ => Cow::Borrowed(bytes),
     };
-    if private_key::is_in(&bytes) {
+    let name = globs::last(path);
+    let names = [copies::originals(name), vec![name.to_owned()]].concat();
+    if private_key::is_in(&bytes) || names.iter().any(|name| private_key::is_bare(name, &bytes)) {
         return Some(PRIVATE_KEY);
     }
-    let name = globs::last(path);
-    let mut names = copies::originals(name).into_iter().chain([name.to_owned()]);
     names
-        .any(|name| environment::has_secrets(&name, &bytes, is_template))
+        .iter()
+        .any(|name| environment::has_secrets(name, &bytes, is_template))
         .then_some("an environment file")
 }

@@ -197,7 +197,8 @@ fn only_copies_of_excluded_files_are_refused() {
     set.exclude = ["pw.cfg", "*.log", "/private", "world"].map(String::from).into();
     let copies = "pw.cfg.bak|pw.cfg.BAK2|a/pw.cfg.orig|pw.cfg.save.1|.pw.cfg.kate-swp|.pw.cfg.un~|pw.cfg.~1~|\
                   pw.cfg___jb_old___|pw.cfg.dpkg-old|pw.cfg.bak~|pw.cfg.1|pw.cfg-2026-01-31|pw.bak|pw.old.cfg|\
-                  pw - Copy (2).cfg|pw (1).cfg|x.log.bak|private.bak/a";
+                  pw - Copy (2).cfg|pw (1).cfg|x.log.bak|private.bak/a|pw.cfg.2026-01-31.bak|\
+                  Copy of pw.cfg|pw.cfg.12.2026-01-31@12:00:00~";
     let others = "motd.bak|motd~|pw2.cfg|pw.cfg2|pw.cfg.example|pwold.cfg|x.log.1|x.bak|a/private.bak|\
                   world.save|world2/a|world_1/a|.htaccess|level.key|trust.p12|.env/a";
     for (names, is_refused) in [(copies, true), (others, false)] {
