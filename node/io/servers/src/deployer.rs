@@ -1,6 +1,6 @@
 //! The steps that put a version into effect on one server: render, check, install, reload.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,7 +52,12 @@ struct State {
     /// The installed rendering. Later generations of the version reuse it: a changed secret must not restart
     /// servers that a rollout has not reached.
     live: Option<Rendering>,
+    /// The latest versions that were rejected for an exposure. A rollback does not admit them either.
+    rejected: VecDeque<Digest>,
 }
+
+/// More than a channel can roll back to. Beyond it, the oldest is forgotten.
+const REJECTED_MAX: usize = 16;
 
 struct Rendering {
     digest: Digest,
@@ -79,7 +84,14 @@ impl Deployer {
         node: Arc<Identity>,
         scratch: &Path,
     ) -> Result<Option<Deployer>, StoreError> {
-        let state = |site| Arc::new(Mutex::new(State { site, candidate: None, live: None }));
+        let state = |site| {
+            Arc::new(Mutex::new(State {
+                site,
+                candidate: None,
+                live: None,
+                rejected: VecDeque::new(),
+            }))
+        };
         let site = Site::open(server.clone(), scratch)?;
         Ok(site.map(|site| Deployer { server, node, state: state(site), checking: Arc::default() }))
     }
@@ -108,13 +120,21 @@ impl Deployer {
                 return Err(StageError::Check { reason });
             }
             // A start or a rollback must not leave a server without its files, so the scan reports these instead.
-            if arrival == Arrival::Release && !candidate.is_rollback {
-                if let Some(reason) = &rendering.exposure {
-                    return Err(StageError::Template { reason: this.server.label(reason) });
-                }
-                let exposure = state.site.exposure(&mut tree);
-                if let Some(reason) = exposure.map_err(|error| this.disk_error(&error))? {
-                    return Err(StageError::Check { reason: this.server.label(reason) });
+            let is_new = arrival == Arrival::Release && !candidate.is_rollback;
+            if is_new || state.rejected.contains(&candidate.digest) {
+                let label =
+                    |reason: &str| this.server.label(format!("{reason}. Then restart the agent"));
+                let refusal = match &rendering.exposure {
+                    Some(reason) => Some(StageError::Template { reason: label(reason) }),
+                    None => (state.site.exposure(&mut tree))
+                        .map_err(|error| this.disk_error(&error))?
+                        .map(|reason| StageError::Check { reason: label(&reason) }),
+                };
+                state.rejected.retain(|digest| *digest != candidate.digest);
+                if let Some(refusal) = refusal {
+                    state.rejected.push_front(candidate.digest);
+                    state.rejected.truncate(REJECTED_MAX);
+                    return Err(refusal);
                 }
             }
             state.site.stage(tree, candidate.is_rollback).map_err(|error| this.disk_error(&error))
@@ -173,7 +193,7 @@ impl Deployer {
     /// Makes a version's files the live ones. Returns the changes that the server must reload.
     pub async fn install(&self, version: &Deployment) -> Result<Option<Changes>, StageError> {
         let version = version.clone();
-        self.blocking(move |this, State { site, candidate, live }| {
+        self.blocking(move |this, State { site, candidate, live, .. }| {
             let is_version = |one: &mut Rendering| one.digest == version.digest;
             let rendered = match candidate.take_if(is_version).or_else(|| live.take_if(is_version))
             {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
+use std::time::UNIX_EPOCH;
 
 use cairn_bundle::key::SecretKey;
 use cairn_trust::identity::Identity;
@@ -18,6 +19,13 @@ pub enum IdentityError {
     Store(#[from] StoreError),
     #[error("{} is not a valid node key: {reason}", path.display())]
     Malformed { path: std::path::PathBuf, reason: String },
+}
+
+/// Returns the wall time at which the node key was written, or 0 if that is unknown.
+pub fn created_ms(dir: &StateDir) -> u64 {
+    let modified = dir.path("origin.key").metadata().and_then(|key| key.modified()).ok();
+    let since_epoch = modified.and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    since_epoch.map_or(0, |time| time.as_millis() as u64)
 }
 
 /// Loads the node key from `dir`, or generates and persists one if there is none.

@@ -110,7 +110,7 @@ async fn secret_without_channels_beside_staging_rejects_only_a_new_version() -> 
     let file = |cluster: &Cluster, agent| cluster.current_link(agent).join("config/server.cfg");
     let exposure = ["each of hunt/prod, hunt/staging can use secret.rcon", "add `channels = ["];
 
-    // A running host rejects even the first release. It serves it after a restart, as does a new host.
+    // A running host rejects even the first release, also after a restart. A new host serves it.
     add_host(&mut cluster, 1).await?;
     assert_contains(
         &cli.stderr(exit::ROLLED_BACK, "rollout 1.0.0 --reason test").await?,
@@ -120,13 +120,13 @@ async fn secret_without_channels_beside_staging_rejects_only_a_new_version() -> 
     cluster.agents[1].stop().await?;
     cluster.launch(1).await?;
     add_host(&mut cluster, 2).await?;
-    for agent in [1, 2] {
-        eventually(async || {
-            cluster.assert_file(file(&cluster, agent), &format!("1 {PASSWORD}"))?;
-            assert_contains(&cluster.status(agent).await?.to_string(), &exposure)
-        })
-        .await?;
-    }
+    eventually(async || {
+        assert_contains(&cluster.status(1).await?["channels"].to_string(), &["stage.template"])?;
+        cluster.assert_file(file(&cluster, 2), &format!("1 {PASSWORD}"))?;
+        assert_contains(&cluster.status(2).await?.to_string(), &exposure)
+    })
+    .await?;
+    ensure!(!file(&cluster, 1).exists());
     let error = cli.stderr(exit::ROLLED_BACK, "rollout 2.0.0 --reason test").await?;
     assert_contains(&error, &["stage.template", exposure[0]])?;
 
@@ -135,6 +135,9 @@ async fn secret_without_channels_beside_staging_rejects_only_a_new_version() -> 
     cluster.cli(1)?.ok("repair").await?;
 
     fs::write(&secrets, &secret)?;
-    assert_contains(&cli.stderr(0, "rollback --to 1.0.0 --reason test").await?, &exposure)?;
-    cluster.assert_file(file(&cluster, 1), &format!("1 {PASSWORD}"))
+    // A rollback proceeds, except on a host that has rejected its version.
+    let error = cli.stderr(exit::ROLLED_BACK, "rollback --to 1.0.0 --reason test").await?;
+    assert_contains(&error, &exposure)?;
+    eventually(async || cluster.assert_file(file(&cluster, 2), &format!("1 {PASSWORD}"))).await?;
+    cluster.assert_file(file(&cluster, 1), &format!("3 {PASSWORD}"))
 }

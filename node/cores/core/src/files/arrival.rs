@@ -10,7 +10,7 @@ use crate::status::ActivationRecord;
 pub enum Arrival {
     /// A new version. The check must accept it.
     Release,
-    /// The version that the channel had when this agent started. The check must accept it, but it is not refused for
+    /// The version that the channel had when this node was created. The check must accept it, but it is not refused for
     /// a setting of the host that exposes its files.
     Start,
     /// A version that the channel had before, and this node has not served. It is still checked, because every node may
@@ -22,13 +22,13 @@ pub enum Arrival {
 
 impl Arrival {
     /// Classifies `digest`, given the channel's record and the versions that this node has served (`kept`).
-    /// `started_ms` is the wall time of the agent's start.
+    /// `created_ms` is the wall time of the node's first start, so that a restart admits no version that it has rejected.
     #[must_use]
     pub fn of(
         digest: Digest,
         record: Option<&ChannelRecord>,
         kept: &[ActivationRecord],
-        started_ms: u64,
+        created_ms: u64,
     ) -> Arrival {
         if kept.iter().any(|kept| kept.digest == digest) {
             return Arrival::AlreadyServed;
@@ -41,7 +41,7 @@ impl Arrival {
         let is_rollback = record.is_some_and(|record| record.kind_of(digest).is_rollback());
         // Only the time tells a new host from one that has waited for the channel's first release. Clock skew
         // decides no more than whether an exposure is refused or reported.
-        let predates = |one: &Directive| one.target.digest == digest && one.time_ms < started_ms;
+        let predates = |one: &Directive| one.target.digest == digest && one.time_ms < created_ms;
         if was_live || is_rollback {
             Arrival::Rollback
         } else if kept.is_empty() && directives.iter().any(predates) {

@@ -16,7 +16,6 @@ use cairn_merkle::Digest;
 use cairn_runtime::stage::{StageError, Staged};
 use cairn_servers::{Deployer, Deployment, Identity, Scan, Server};
 use cairn_store::StoreError;
-use cairn_types::clock::wall_ms;
 use cairn_types::repair::{Outcome, Repair};
 use cairn_types::status::{RELOAD_PENDING_CODE, is_reload_fault};
 use tokio::sync::oneshot;
@@ -36,8 +35,8 @@ pub(crate) struct Files {
     candidates: BTreeMap<String, Candidate>,
     /// Dropping a channel's guard kills its running checks.
     check_guards: BTreeMap<String, oneshot::Sender<()>>,
-    /// The wall time of the agent's start.
-    started_ms: u64,
+    /// See [`Arrival::of`].
+    created_ms: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -98,8 +97,9 @@ impl Files {
         servers: &[Server],
         node: &Arc<Identity>,
         scratch: &Path,
+        created_ms: u64,
     ) -> Result<Files, StoreError> {
-        let mut files = Files { started_ms: wall_ms(), ..Files::default() };
+        let mut files = Files { created_ms, ..Files::default() };
         for (index, server) in servers.iter().enumerate() {
             let deployer = Deployer::open(Arc::new(server.clone()), node.clone(), scratch)?;
             files.servers.extend(deployer.map(|deployer| (index, Managed::new(index, deployer))));
@@ -157,7 +157,7 @@ impl Files {
         }
         // Staging may begin before the directive is durable.
         let record = core.replica().accepted(channel).or(core.replica().channel(channel));
-        let arrival = Arrival::of(digest, record, &known.kept, self.started_ms);
+        let arrival = Arrival::of(digest, record, &known.kept, self.created_ms);
         let is_rollback = live.is_some_and(|live| files::is_rollback(live, digest, record));
         let candidate = Candidate { digest, arrival, is_rollback };
         self.candidates.insert(channel.to_owned(), candidate);
