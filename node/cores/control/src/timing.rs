@@ -137,6 +137,8 @@ pub(crate) const DETECTION_MAX: Duration = Duration::from_secs(60);
 /// The time after a return within which a canary's report of a freeze arrives. A generous guess: the canary holds
 /// nothing meanwhile.
 pub(crate) const REPORT_MAX: Duration = Duration::from_secs(30);
+/// The downtime after which a stopping node no longer expects a member to return and take its events.
+pub(crate) const RESTART_MAX: Duration = Duration::from_secs(30);
 /// The time from a member's arrival until its first report is observed. A guess of three [`IDLE_PERIOD`]s.
 pub(crate) const JOIN_TIME: Duration = Duration::from_secs(3);
 /// The time within which the sidecars of one partition join after it has ended. A guess, equal to [`FLEET_WAIT`]:

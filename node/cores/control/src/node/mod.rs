@@ -419,12 +419,22 @@ impl Control {
         controllers.map(|member| Input::SendStatus(member.node)).chain([Input::Leaving]).collect()
     }
 
-    /// Returns whether other nodes are known, and all have announced their shutdown.
-    pub fn are_all_peers_leaving(&mut self, core: &Agent) -> bool {
+    /// Returns whether other nodes are known, and all have announced their shutdown. A member that has been down for
+    /// longer than a restart is awaited only for events that no peer has.
+    pub fn are_all_peers_leaving(&mut self, core: &Agent, now: Time) -> bool {
         self.fleet.refresh(core.replica());
         let mut members = self.fleet.all().peekable();
+        let is_replicated = core.replica().unreplicated().next().is_none();
         members.peek().is_some()
-            && members.all(|member| member.is_leaving() || core.replica().is_leaving(&member.node))
+            && members.all(|member| {
+                member.is_leaving()
+                    || core.replica().is_leaving(&member.node)
+                    || is_replicated
+                        && member
+                            .down
+                            .as_ref()
+                            .is_some_and(|down| down.downtime(now) >= crate::timing::RESTART_MAX)
+            })
     }
 
     /// Panics if the internal state is inconsistent.
