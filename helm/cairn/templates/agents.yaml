@@ -2,7 +2,7 @@
 {{- if eq .Values.agents.mode "daemonset" }}
 {{- $states := "/var/lib/cairn-agents" }}{{ $release := printf "%s.%s" .Release.Namespace .Release.Name }}
 {{- /* The value may be as short as this, and completing it must not change the directory. */}}
-{{- $fleet := trunc 12 .Values.fleet }}
+{{- $fleet := .Values.fleet | default "" | trunc 12 }}
 {{- $state := .Values.agents.hostDirectory }}{{ $shared := .Values.agents.sharedDirectory }}
 apiVersion: apps/v1
 kind: DaemonSet

@@ -60,6 +60,9 @@ pub struct Limits {
     /// Maximum gap between two clock readings; a longer one counts as time without a leader. Default 5 s: a
     /// controller polls twice a second, and a publish blocks for at most 4 s.
     pub pause_ms_max: i64,
+    /// The time at which this node started on a disk that may be a backup. An earlier instant may have fired without a
+    /// record here, so [`Missed::Latest`] skips it.
+    pub restored_ms: Option<i64>,
 }
 
 impl Default for Limits {
@@ -70,6 +73,7 @@ impl Default for Limits {
             hold_ms_max: HOLD_MS_MAX,
             late_ms_max: LATE_MS_MAX,
             pause_ms_max: PAUSE_MS_MAX,
+            restored_ms: None,
         }
     }
 }
@@ -442,7 +446,7 @@ impl Channel {
                 skip.push((timer.clone(), SkipReason::TooOld, too_old));
             }
             let on_time = due.partition_point(|(at_ms, _)| *at_ms > led_since_ms);
-            let late = self.late_count(timer, &due[on_time..], (led_since_ms, now_ms));
+            let late = self.late_count(timer, &due[on_time..], (limits, led_since_ms, now_ms));
             let missed = due.split_off(on_time + late);
             if !missed.is_empty() {
                 skip.push((timer.clone(), SkipReason::Declared, missed));
@@ -482,12 +486,18 @@ impl Channel {
 
     /// Returns how many of a timer's `missed` instants, newest first, fire late. The newest version that has the timer
     /// sets the policy.
-    fn late_count(&self, timer: &str, missed: &[Due], (led_since_ms, now_ms): (i64, i64)) -> usize {
+    fn late_count(
+        &self,
+        timer: &str,
+        missed: &[Due],
+        (limits, led_since_ms, now_ms): (&Limits, i64, i64),
+    ) -> usize {
         let Some(&(at_ms, version)) = missed.first() else { return 0 };
         let version = &self.versions[version];
         let catches_up = |timer: &Timer| {
             // The oldest tracked version also covers the time before its release, when the timer may not have existed.
             version.since_ms <= at_ms
+                && limits.restored_ms < Some(at_ms)
                 && now_ms < at_ms.saturating_add(timer.catch_up_ms).min(timer.until_ms)
                 // A later one may be waiting for a version.
                 && timer.clock.next_after(at_ms).is_none_or(|next_ms| next_ms > led_since_ms)

@@ -160,6 +160,17 @@ fn by_default_the_latest_missed_instant_fires_while_it_is_recent_and_active() {
 }
 
 #[test]
+fn an_instant_from_before_a_restore_may_be_a_repeat() {
+    let timers = [timer("raid", 3_600_000, Missed::Latest)];
+    for (restored_ms, expected) in [(NOON + 1, (0, 1)), (NOON - 1, (1, 0))] {
+        let limits = Limits { restored_ms: Some(restored_ms), ..Limits::default() };
+        let mut leader = Leader::new(limits, NOON + MINUTE);
+        assert!(leader.timers.update(view(&[version(1, NOON - MINUTE, &timers)])));
+        assert_eq!((leader.fire(NOON + MINUTE).len(), leader.skipped.len()), expected);
+    }
+}
+
+#[test]
 fn an_instant_from_before_the_release_is_not_missed() {
     let timers = [timer("raid", 3_600_000, Missed::Latest)];
     let (released, now) = (version(2, NOON + 1, &timers), NOON + MINUTE);

@@ -26,6 +26,7 @@ const RUNNING: &str = "running";
 ///
 /// ```text
 /// STATE/lock                        held for as long as the agent runs; holds its process id
+/// STATE/fingerprint                 a hard link that restores a deleted lock
 /// STATE/running                     empty; exists from a start until a graceful stop
 /// STATE/origin.key                  ed25519 key of the events accepted here
 /// STATE/keys.list                   the last key list accepted at run time
@@ -310,7 +311,9 @@ pub fn is_locked(root: &Path) -> bool {
 }
 
 fn take_lock(root: &Path) -> Result<File, StoreError> {
-    let path = root.join("lock");
+    let (path, link) = (root.join("lock"), root.join("fingerprint"));
+    // People delete a lock that looks stale, and a new one would make the directory look like a copy.
+    let _ = fs::hard_link(&link, &path);
     let mut file = OpenOptions::new()
         .read(true)
         .write(true)
@@ -335,6 +338,8 @@ fn take_lock(root: &Path) -> Result<File, StoreError> {
             return Err(StoreError::Io { action: "lock", path, source });
         }
     }
+    let _ = fs::remove_file(&link);
+    let _ = fs::hard_link(&path, &link);
     let pid = std::process::id().to_string();
     file.set_len(0)
         .and_then(|()| file.seek(SeekFrom::Start(0)))

@@ -74,6 +74,14 @@ async fn a_peer_tells_a_moved_directory_from_a_backup_and_a_snapshot() -> Result
     cluster.publish_event(0, "during the move").await?;
     cluster.start(HOST).await?;
     pays(&cluster, "", "during the move").await?;
+    // A marker that comes after the peer's decision must not wait for the next start.
+    let marker = cluster.state(HOST).join("restored");
+    std::fs::write(&marker, "")?;
+    eventually(async || {
+        ensure!(!marker.exists());
+        Ok(())
+    })
+    .await?;
 
     cluster.agents[HOST].kill().await?;
     restore(&cluster, &backup, false).await?;
@@ -134,9 +142,10 @@ async fn a_copy_that_no_peer_can_judge_waits_for_the_file_also_after_a_restart()
     })
     .await?;
 
-    // A plain restart needs no peer.
+    // A plain restart needs no peer, even if someone has deleted the lock as stale.
     cluster.agents[0].kill().await?;
     cluster.agents[HOST].kill().await?;
+    std::fs::remove_file(cluster.state(HOST).join("lock"))?;
     cluster.agents[HOST].start().await?;
     assert!(cluster.subscribe(HOST, "game").await?["gap"].is_null());
     Ok(())

@@ -208,7 +208,7 @@ impl Host for AgentHost {
                 views.extend(self.view(channel, &mut used).await);
             }
             self.versions.retain(|digest| used.contains(digest));
-            Some(Snapshot { now_ms, views })
+            Some(Snapshot { now_ms, views, restored_ms: self.agent.shared.restored_ms })
         }
         .boxed()
     }

@@ -41,6 +41,8 @@ pub struct Snapshot {
     pub now_ms: Option<i64>,
     /// Every channel of the cluster that has a version, served locally or not.
     pub views: Vec<View>,
+    /// See [`cairn_timers::Limits::restored_ms`].
+    pub restored_ms: Option<i64>,
 }
 
 /// The node that a controller runs on: an agent, or a fake in tests.

@@ -153,7 +153,9 @@ impl<H: Host> TimerLoop<H> {
             return true;
         }
         let now = Monotonic::now();
-        let Some(Snapshot { now_ms, views }) = self.host.snapshot().await else { return false };
+        let Some(Snapshot { now_ms, views, restored_ms }) = self.host.snapshot().await else {
+            return false;
+        };
         let is_steady = now_ms.is_some_and(|now_ms| self.is_clock_steady((now, now_ms)));
         let (_, previous_ms) = std::mem::replace(&mut self.last_poll, (now, now_ms));
         let Some(now_ms) = now_ms else {
@@ -164,7 +166,7 @@ impl<H: Host> TimerLoop<H> {
             return true;
         };
         if self.timers.is_none() || !is_steady {
-            self.reset(Some(Timers::new(Limits::default(), now_ms)));
+            self.reset(Some(Timers::new(Limits { restored_ms, ..Limits::default() }, now_ms)));
         }
         let Some(timers) = &mut self.timers else { return true };
         let (host, checkpoints) = (self.host.as_ref(), &mut self.checkpoints);

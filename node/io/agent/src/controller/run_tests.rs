@@ -71,7 +71,7 @@ impl Host for FakeHost {
         let views = vec![View { channel, versions, held_from_ms: None, handled_ms }];
         let is_in_sync = !self.is_skewed.load(Ordering::SeqCst);
         let now_ms = is_in_sync.then(|| self.now_ms.load(Ordering::SeqCst));
-        async move { Some(Snapshot { now_ms, views }) }.boxed()
+        async move { Some(Snapshot { now_ms, views, restored_ms: None }) }.boxed()
     }
 
     fn clear_cache(&self) {}

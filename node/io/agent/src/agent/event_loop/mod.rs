@@ -41,6 +41,8 @@ const BURST_MAX: usize = 64;
 struct EventLoop {
     /// Decides replication, delivery and activation.
     core: Agent,
+    /// Whether the stored cursors were held at the start.
+    began_held: bool,
     /// Decides rollouts, kill switches and the election.
     control: Control,
     io: Components,
@@ -134,7 +136,7 @@ impl EventLoop {
             self.input(cairn_gossip::Input::Draining);
         }
         let now = self.fx.now();
-        let all_others_leave = || self.control.are_all_peers_leaving(&self.core);
+        let all_others_leave = || self.control.are_all_peers_leaving(&self.core, now);
         let Some(reason) = drain.finish(self.core.replica(), all_others_leave, now) else {
             if drain.is_announcement_due(now) && !self.io.is_leaving {
                 self.report_leaving();
@@ -205,8 +207,8 @@ impl EventLoop {
             io.certificates.poll(now);
             io.coordination.store_versions(fx);
             io.disk.retry_saves();
-            if self.core.holds_cursors() {
-                restore::poll_marker(self.shared.store.dir())
+            if self.began_held {
+                restore::poll_marker(self.shared.store.dir(), self.core.holds_cursors())
                     .into_iter()
                     .for_each(|one| fx.input(one));
             }

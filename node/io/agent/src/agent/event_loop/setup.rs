@@ -94,8 +94,9 @@ pub(in crate::agent) fn launch(
     let dir = Arc::new(StateDir::open(&config.state_dir)?);
     config.games.as_deref().map(games::prepare).transpose()?;
     let verifier = Arc::new(Verifier::new(config.trust.clone()));
-    let Opened { identity, store, mut recovered } =
+    let Opened { identity, store, mut recovered, restored_ms } =
         recovery::open(&dir, &verifier, &config.channels)?;
+    let began_held = recovered.lineage.is_held();
     let fleet = FleetFile::open(store.clone());
     config.fleet.check(fleet.id()).map_err(StartError::Fleet)?;
     let (node, boot, notices) =
@@ -107,8 +108,13 @@ pub(in crate::agent) fn launch(
         shard: config.scope.shard.clone(),
         labels: config.labels.clone(),
     });
-    let files =
-        Files::open(&config.servers, &host, &dir.path("checks")).map_err(StartError::Files)?;
+    let files = Files::open(
+        &config.servers,
+        &host,
+        &dir.path("checks"),
+        cairn_store::node_key::created_ms(&dir),
+    )
+    .map_err(StartError::Files)?;
     let keys = Keys::recover(
         verifier.clone(),
         store.clone(),
@@ -162,6 +168,7 @@ pub(in crate::agent) fn launch(
     let clock = Clock::start();
     let shared = Arc::new(Shared {
         node,
+        restored_ms,
         name: config.name.clone(),
         gossip,
         channels: config.channels.clone(),
@@ -332,6 +339,7 @@ pub(in crate::agent) fn launch(
         *fx.tasks() = tasks;
         let mut event_loop = EventLoop {
             core,
+            began_held,
             control: Control::new(profile.clone(), kills, clock.now()),
             io,
             fx,

@@ -82,6 +82,8 @@ pub struct AgentHandle {
 /// State shared between the event loop and all handles.
 pub(crate) struct Shared {
     pub(crate) node: NodeId,
+    /// See [`cairn_timers::Limits::restored_ms`].
+    pub(crate) restored_ms: Option<i64>,
     pub(crate) name: String,
     pub(crate) gossip: SocketAddr,
     pub(crate) channels: Vec<String>,

@@ -8,6 +8,7 @@ use cairn_sdk::live::{LiveRecord, record_paths};
 use cairn_store::node_key::{self, IdentityError};
 use cairn_store::{StateDir, Store};
 use cairn_trust::identity::{Identity, Verifier, blobs_of};
+use cairn_types::clock::wall_ms;
 
 use crate::agent::interface::error::StartError;
 
@@ -16,6 +17,8 @@ pub(crate) struct Opened {
     pub(crate) identity: Identity,
     pub(crate) store: Store,
     pub(crate) recovered: Recovered,
+    /// The wall time of this start, if the directory may be a backup.
+    pub(crate) restored_ms: Option<i64>,
 }
 
 /// Opens the store. If the database is corrupt, starts an empty one under a new node id, and keeps the live
@@ -39,6 +42,7 @@ pub(crate) fn open(
                 (identity, Store::open(dir.clone(), node, &opener)?)
             }
         };
+    let restored_ms = super::restore::may_be_backup(dir).then(|| wall_ms().cast_signed());
     super::restore::check_cursors(&store, &mut recovered)?;
     recovered.replica.had_peers = super::last_peers::read(&store).seeds().next().is_some();
     for channel in channels {
@@ -48,7 +52,7 @@ pub(crate) fn open(
             recovered.activations.insert(channel.clone(), vec![record]);
         }
     }
-    Ok(Opened { identity, store, recovered })
+    Ok(Opened { identity, store, recovered, restored_ms })
 }
 
 fn identity(dir: &StateDir) -> Result<Identity, StartError> {

@@ -54,10 +54,16 @@ fn read_marker(dir: &StateDir) -> Result<Option<Verdict>, StoreError> {
     Ok(Some(if keeps { Verdict::Keep } else { Verdict::Reset }))
 }
 
-/// Returns the core's input for a marker that has been created while the cursors are held.
-pub(crate) fn poll_marker(dir: &StateDir) -> Option<Input> {
+/// Returns the core's input for a marker that has been created in a run that began with held cursors. One that comes
+/// after the decision is removed, or it would discard the cursors at the next start.
+pub(crate) fn poll_marker(dir: &StateDir, is_held: bool) -> Option<Input> {
     let modified = dir.path(MARKER).metadata().and_then(|marker| marker.modified()).ok()?;
     if modified.elapsed().is_ok_and(|age| age < MARKER_AGE_MIN) {
+        return None;
+    }
+    if !is_held {
+        tracing::warn!("ignoring the restore marker, because a peer has decided about the cursors");
+        finish(dir);
         return None;
     }
     let marker = read_marker(dir).inspect_err(|error| {
@@ -70,6 +76,12 @@ pub(crate) fn poll_marker(dir: &StateDir) -> Option<Input> {
 fn is_copy(dir: &StateDir) -> bool {
     let stamp = std::fs::read_to_string(dir.path(STAMP)).unwrap_or_default();
     stamp.starts_with(|first: char| first.is_ascii_digit()) && stamp != dir.fingerprint()
+}
+
+/// Returns whether the directory is a declared or a detected copy, and no operator has said that it is current.
+pub(crate) fn may_be_backup(dir: &StateDir) -> bool {
+    let marker = read_marker(dir).unwrap_or(Some(Verdict::Reset));
+    marker.map_or_else(|| is_copy(dir), |verdict| verdict == Verdict::Reset)
 }
 
 /// Discards the stored cursors of a declared restore, and begins this run's lineage, which holds those of any other copy.
