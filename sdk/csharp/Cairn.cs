@@ -1756,7 +1756,19 @@ namespace Cairn
 
         // Mono and .NET Framework run all finalizers at exit, before the library's own flush. At other times, the
         // finalizer thread must not wait.
-        private static uint ReleaseTimeoutMs { get { return Environment.HasShutdownStarted ? 5000u : 0u; } }
+        private static bool Release(Func<uint, int> close)
+        {
+            bool waits = Environment.HasShutdownStarted && !hasExitTimedOut;
+            int status = close(waits ? 5000u : 0u);
+            if (waits && status == (int)Status.Timeout)
+            {
+                hasExitTimedOut = true;
+                Console.Error.WriteLine("cairn: exiting with events or acknowledgements that the agent has not confirmed");
+            }
+            return status != (int)Status.Fault;
+        }
+
+        private static bool hasExitTimedOut;
 
         // Holds the open publishers, because garbage collection would discard their queued events.
         internal static readonly HashSet<Publisher> OpenPublishers = new HashSet<Publisher>();
@@ -1765,13 +1777,13 @@ namespace Cairn
         {
             public Publisher() : base(IntPtr.Zero, true) { }
             public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
-            protected override bool ReleaseHandle() { return cairn_publisher_close(handle, ReleaseTimeoutMs) != (int)Status.Fault; }
+            protected override bool ReleaseHandle() { return Release(timeoutMs => cairn_publisher_close(handle, timeoutMs)); }
         }
         internal sealed class Consumer : SafeHandle
         {
             public Consumer() : base(IntPtr.Zero, true) { }
             public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
-            protected override bool ReleaseHandle() { return cairn_consumer_close(handle, ReleaseTimeoutMs) != (int)Status.Fault; }
+            protected override bool ReleaseHandle() { return Release(timeoutMs => cairn_consumer_close(handle, timeoutMs)); }
         }
 
         [StructLayout(LayoutKind.Sequential)]

@@ -3,7 +3,7 @@
 //! Checked at the end, after the fleet has had time to converge. A consumer must receive every event on
 //! its topics outside the cursor of its first session, and every timer that came due since; a copy with
 //! the same key counts. An unacknowledged event may be lost with its host. Without a gap, that first cursor
-//! covers no event that was written after the consumer's first request.
+//! covers no event for the consumer that was written after its first request.
 //!
 //! Only the events that share a channel name with a consumer count for it: no other may reach it, or stand in for one
 //! with the same key.
@@ -83,7 +83,11 @@ pub fn check(history: &History, found: &mut Vec<Violation>) {
             Observation::Destroyed { .. } => has_disaster = true,
             Observation::Subscribed { consumer } => _ = awaited.insert(*consumer, Vec::new()),
             Observation::SessionOpened { consumer, from, topics, .. } => {
-                let mut later = awaited.remove(consumer).into_iter().flatten();
+                let mut later = awaited.remove(consumer).into_iter().flatten().filter(|dot| {
+                    let is_topic = |topic: &String| topic == written[dot].0;
+                    names.are_shared(consumer, dot)
+                        && (topics.is_empty() || topics.iter().any(is_topic))
+                });
                 if let Some(dot) = later.find(|dot| from.iter().any(|from| from.contains(dot))) {
                     let message = format!(
                         "consumer {consumer} skips {dot} without a gap, although it had subscribed"

@@ -59,6 +59,12 @@ fn a_lost_zone_causes_no_violation() {
 
 #[test]
 #[ignore = "slow: a long simulation"]
+fn a_new_consumer_that_retries_gets_the_events_since_its_first_request() {
+    assert!(sweep_disasters(9_100_006..9_100_007).delivered > 0);
+}
+
+#[test]
+#[ignore = "slow: a long simulation"]
 fn a_gap_counts_the_stored_events_before_an_evicted_one() {
     assert!(sweep_disasters(5_230_135_744..5_230_135_745).delivered > 0);
 }

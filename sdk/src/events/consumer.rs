@@ -107,7 +107,7 @@ impl Consumer {
         self.session.cancellation.check_process()?;
         let target = self.session.inbox.lock().acked;
         let is_done = |inbox: &Inbox| inbox.stored >= target || inbox.ended.is_some();
-        let inbox = self.session.inbox.wait(timeout, is_done);
+        let inbox = self.session.inbox.wait(super::exit::limit(timeout), is_done);
         match &inbox.ended {
             _ if inbox.stored >= target => Ok(()),
             Some(problem) => Err(Error::Ended(problem.clone())),

@@ -5,7 +5,9 @@
 //!
 //! Windows ends those threads before it runs a DLL's exit handlers, so there is none.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 
 use crate::fork::{self, Section};
 
@@ -27,6 +29,14 @@ pub(super) struct Progress {
 
 static HANDLES: Mutex<Vec<Weak<dyn Backlog>>> = Mutex::new(Vec::new());
 
+/// Whether the exit handler has waited in vain.
+static HAS_TIMED_OUT: AtomicBool = AtomicBool::new(false);
+
+/// Returns the time that a flush may wait. A static destructor must not wait again after the exit handler.
+pub(super) fn limit(timeout: Duration) -> Duration {
+    if HAS_TIMED_OUT.load(Ordering::Relaxed) { Duration::ZERO } else { timeout }
+}
+
 /// Registers a handle for the flush at exit.
 pub(super) fn watch(handle: &Arc<impl Backlog + 'static>) {
     // A broken child may have inherited the lock.
@@ -45,7 +55,7 @@ mod unix {
     use std::sync::atomic::{AtomicBool, Ordering};
     use std::time::{Duration, Instant};
 
-    use super::HANDLES;
+    use super::{HANDLES, HAS_TIMED_OUT};
     use crate::events::CLOSE_TIMEOUT;
 
     const WARNING: &[u8] =
@@ -72,6 +82,7 @@ mod unix {
             poll(deadline, reached).is_some()
         });
         if !is_flushed {
+            HAS_TIMED_OUT.store(true, Ordering::Relaxed);
             // SAFETY: The pointer and the length belong to one slice. Unlike `stderr()`, this takes no lock.
             unsafe { libc::write(libc::STDERR_FILENO, WARNING.as_ptr().cast(), WARNING.len()) };
         }

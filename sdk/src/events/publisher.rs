@@ -99,7 +99,8 @@ impl Publisher {
     pub fn flush(&self, timeout: Duration) -> Result<(), Error> {
         self.check_process()?;
         let target = self.shared.outbox.lock().issued;
-        let mut outbox = self.shared.outbox.wait(timeout, |outbox| outbox.settled >= target);
+        let mut outbox =
+            self.shared.outbox.wait(super::exit::limit(timeout), |outbox| outbox.settled >= target);
         if outbox.settled < target {
             return Err(Error::Timeout(outbox.problem.clone()));
         }

@@ -270,7 +270,10 @@ impl Agent {
                 self.consumers.resume_scans(&self.log, out);
             }
             Input::Open { session, subscription, wall_ms } => {
-                let mut open = Open { session, subscription, wall_ms };
+                let first = self.first_requests.iter().find(|(name, _)| *name == subscription.name);
+                let waited = first.map_or(0, |(_, first)| now.since(first.at).as_millis() as u64);
+                let subscribed_ms = wall_ms.saturating_sub(waited);
+                let mut open = Open { session, subscription, wall_ms, subscribed_ms };
                 let admitted =
                     self.restore.admit(&mut open.subscription, &mut self.consumers, &self.log, out);
                 if let Err(reason) = admitted {

@@ -41,6 +41,8 @@ pub(crate) struct Open {
     pub(crate) session: SessionId,
     pub(crate) subscription: Subscription,
     pub(crate) wall_ms: u64,
+    /// The wall time of a new consumer's first request, if this one is a retry; otherwise `wall_ms`.
+    pub(crate) subscribed_ms: u64,
 }
 
 /// The time and the replica's state.
@@ -139,7 +141,7 @@ impl Consumers {
 
     fn try_open(
         &mut self,
-        Open { session: id, subscription, wall_ms }: Open,
+        Open { session: id, subscription, wall_ms, subscribed_ms }: Open,
         newest: impl FnOnce() -> (Cursor, bool),
         log: &Log,
         out: &mut Vec<Output>,
@@ -159,7 +161,7 @@ impl Consumers {
             has_gap |= skips;
             start
         };
-        let mut from = self.start_cursor(cursor.or(stored), newest, wall_ms);
+        let mut from = self.start_cursor(cursor.or(stored), newest, (wall_ms, subscribed_ms));
         self.mark_lost(&mut from, log)?;
 
         let (filter, redelivers) = (Filter { topics, channels }, self.defects.deliver_again);
@@ -194,13 +196,13 @@ impl Consumers {
         &self,
         known: Option<Cursor>,
         newest: impl FnOnce() -> Cursor,
-        wall_ms: u64,
+        (wall_ms, subscribed_ms): (u64, u64),
     ) -> Cursor {
         let is_recent = |at_ms: u64| wall_ms.saturating_sub(at_ms) < SUBSCRIBED_RETENTION_MS;
         let mut cursor = known.unwrap_or_else(|| {
             let (mut cursor, era) = (newest(), self.node.era);
             let era = if is_recent(era * 1_000) { era } else { 0 };
-            cursor.subscribed = Some(Subscribed { at_ms: wall_ms, era });
+            cursor.subscribed = Some(Subscribed { at_ms: subscribed_ms, era });
             cursor
         });
         cursor.subscribed.take_if(|start| !is_recent(start.at_ms));

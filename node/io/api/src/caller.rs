@@ -15,8 +15,32 @@ use cairn_types::query::{Path, Query};
 use cairn_types::text::name_list;
 use serde::Deserialize;
 
-use crate::routes::Subject;
 use crate::{Api, stored};
+
+/// The part of a request that selects the rule set, which must be in the scope of the client's key or token.
+#[derive(Clone, Copy)]
+pub(crate) enum Subject {
+    /// None: the route returns an overview of the fleet. It must change nothing.
+    Fleet,
+    /// Every channel, so the client must have no scope.
+    AllChannels,
+    /// The body, which is verified against the scope of the key that signed it.
+    SignedBody,
+    /// The channels or consumers that the handler acts on, which it checks with the request's `Caller`.
+    Handler,
+    /// `{ruleset}` in the path.
+    Path,
+    /// `?channel=`, or else the only channel.
+    Channel,
+    /// The same, and the scope must include that very channel.
+    ExactChannel,
+    /// `?channel=`, if present.
+    ChannelOrFleet,
+    /// `?ruleset=`, or else the channel.
+    RulesetOrChannel,
+    /// `?digest=`, or else the channel.
+    DigestOrChannel,
+}
 
 /// A request's client. The default, a local client, has no limits.
 #[derive(Clone, Default)]

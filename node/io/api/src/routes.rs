@@ -17,6 +17,7 @@ use self::Subject::{
     AllChannels, Channel, ChannelOrFleet, DigestOrChannel, ExactChannel, Fleet, Handler, Path,
     RulesetOrChannel, SignedBody,
 };
+use crate::caller::Subject;
 use crate::{
     Api, bundle, bundles, channels, consumers, dead_letters, evaluate, events, files, heads,
     health, keys, kills, metrics, ofrep, openapi, params, publish, receipts, refusals, repair,
@@ -35,31 +36,6 @@ pub struct Route {
     pub(crate) keys: &'static [Role],
     pub(crate) subject: Subject,
     handler: fn(MethodFilter) -> MethodRouter<Api>,
-}
-
-/// The part of a request that selects the rule set, which must be in the scope of the client's key or token.
-#[derive(Clone, Copy)]
-pub(crate) enum Subject {
-    /// None: the route returns an overview of the fleet. It must change nothing.
-    Fleet,
-    /// Every channel, so the client must have no scope.
-    AllChannels,
-    /// The body, which is verified against the scope of the key that signed it.
-    SignedBody,
-    /// The channels or consumers that the handler acts on, which it checks with the request's `Caller`.
-    Handler,
-    /// `{ruleset}` in the path.
-    Path,
-    /// `?channel=`, or else the only channel.
-    Channel,
-    /// The same, and the scope must include that very channel.
-    ExactChannel,
-    /// `?channel=`, if present.
-    ChannelOrFleet,
-    /// `?ruleset=`, or else the channel.
-    RulesetOrChannel,
-    /// `?digest=`, or else the channel.
-    DigestOrChannel,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,20 +9,24 @@ pub(super) fn compile(from: &str, patterns: &[String]) -> Result<Patterns, Probl
     Patterns::new(patterns).map_err(|message| Problem::error(from, message).help(help))
 }
 
-/// Returns whether a pattern lists `path` by name: it matches, and spells out the last component without a wildcard.
-pub(super) fn names(patterns: &[String], path: &str) -> bool {
-    let matches = |pattern: &str, path| {
-        Patterns::new(&[pattern.to_owned()]).is_ok_and(|glob| glob.matches(path))
-    };
-    patterns.iter().any(|pattern| {
-        let spelled = last(pattern.trim_end_matches('/'));
-        let is_exact_glob = || {
-            spelled.contains(['{', '['])
-                && !spelled.replace("[*]", "").replace("[?]", "").contains(['*', '?'])
-        };
-        (spelled == last(path) || (is_exact_glob() && matches(spelled, last(path))))
-            && matches(pattern, path)
-    })
+/// The patterns that list a file by name: they spell out its last component without a wildcard.
+pub(super) struct Named(Vec<[Patterns; 2]>);
+
+impl Named {
+    /// Invalid patterns are reported elsewhere.
+    pub(super) fn among<'a>(patterns: impl IntoIterator<Item = &'a String>) -> Named {
+        let compile = |pattern: &str| Patterns::new(&[pattern.to_owned()]).ok();
+        let spelled = patterns.into_iter().filter_map(|pattern| {
+            let name = Some(last(pattern.trim_end_matches('/')))
+                .filter(|name| !name.replace("[*]", "").replace("[?]", "").contains(['*', '?']))?;
+            Some([compile(&format!("/{name}"))?, compile(pattern)?])
+        });
+        Named(spelled.collect())
+    }
+
+    pub(super) fn lists(&self, path: &str) -> bool {
+        self.0.iter().any(|[name, whole]| name.matches(last(path)) && whole.matches(path))
+    }
 }
 
 /// Returns the last component of a path or a pattern.

@@ -9,6 +9,7 @@ use cairn_ruleset::data::{FileSet, Problem};
 use cairn_ruleset::limits::BUNDLE_BYTES_MAX;
 use cairn_template::Patterns;
 
+use super::globs::Named;
 use super::{Listing, copies, environment, globs, private_key};
 use crate::input;
 
@@ -54,7 +55,8 @@ impl Secrets {
             paths.extend(path.match_indices('/').map(|(end, _)| &path[..end]).chain([path]));
         }
         // Excluding the files found so far must not bring a second error about their copies.
-        let is_secret = |path: &str| found.0.contains_key(path) && !is_listed(set, path);
+        let (listed, excluded) = (listed(set), Named::among(&set.exclude));
+        let is_secret = |path: &str| found.0.contains_key(path) && !listed.lists(path);
         let exclude = Patterns::new(&set.exclude).unwrap_or_default();
         let extensions = set.exclude.iter().filter_map(|one| Some(one.rsplit_once('.')?.1));
         let extensions = BTreeSet::from_iter(extensions);
@@ -67,10 +69,9 @@ impl Secrets {
             let mut guesses = (names.iter().map(String::as_str).chain([name]))
                 .flat_map(|name| copies::guesses(name, extensions.iter().copied()))
                 .map(beside);
-            let original =
-                originals.find(|one| exclude.matches(one) || is_secret(one)).or_else(|| {
-                    guesses.find(|one| globs::names(&set.exclude, one) || is_secret(one))
-                })?;
+            let original = originals
+                .find(|one| exclude.matches(one) || is_secret(one))
+                .or_else(|| guesses.find(|one| excluded.lists(one) || is_secret(one)))?;
             Some((path.to_owned(), format!("a copy of {}", globs::last(&original))))
         }));
         for (path, reason) in copies {
@@ -103,7 +104,8 @@ pub(super) fn check(set: &FileSet, listing: &Listing, files: &[(String, Vec<u8>)
     let mut found = Secrets::find(set, files.iter().map(|(path, bytes)| (path.as_str(), bytes)));
     let unchecked = Patterns::new(&set.unchecked).unwrap_or_default();
     // `include` may have named a file before a key was pasted into it.
-    let listed = found.0.extract_if(.., |path, _| is_listed(set, path));
+    let named = listed(set);
+    let listed = found.0.extract_if(.., |path, _| named.lists(path));
     let keys = listed.filter(|(path, reason)| reason == PRIVATE_KEY && !unchecked.matches(path));
     let mut problems = Vec::from_iter(keys.map(|(path, _)| {
         Problem::warning(listing.name(&path), "the file contains a private key").help(
@@ -122,8 +124,8 @@ pub(super) fn check(set: &FileSet, listing: &Listing, files: &[(String, Vec<u8>)
     problems
 }
 
-fn is_listed(set: &FileSet, path: &str) -> bool {
-    globs::names(&set.unchecked, path) || globs::names(&set.include, path)
+fn listed(set: &FileSet) -> Named {
+    Named::among(set.unchecked.iter().chain(&set.include))
 }
 
 /// Returns the reason that a file's own name or content gives.

@@ -140,7 +140,7 @@ impl Harness {
     fn subscribe(&mut self, session: SessionId, subscription: Subscription) {
         self.observe();
         let (log, wall_ms) = (&self.log, START_MS + self.now.as_millis());
-        let open = Open { session, subscription, wall_ms };
+        let open = Open { session, subscription, wall_ms, subscribed_ms: wall_ms };
         let newest = || (log.incarnations.cursor(log.delivered()), false);
         self.consumers.open(open, newest, log, &mut self.out);
     }

@@ -80,7 +80,8 @@ impl EventLoop {
                 fx.schedule_report();
             }
             Output::Opened { session, cursor, gap } => {
-                if gap.is_some() {
+                // In a busy fleet, many new pods begin with a gap, which would hide real losses.
+                if gap.is_some() && io.consumers.resumes(session) {
                     self.shared.metrics.consumer_gap();
                 }
                 io.consumers.on_opened(session, cursor, gap);

@@ -22,6 +22,8 @@ type AckReply = oneshot::Sender<Result<(), ConsumeError>>;
 
 struct Session {
     name: String,
+    /// Whether it begins without any cursor.
+    is_first: bool,
     /// Set when another session takes the name.
     is_replaced: Arc<AtomicBool>,
     deliveries: mpsc::Sender<Delivery>,
@@ -89,8 +91,14 @@ impl Consumers {
             completions: fx.completions(),
         };
         let opening = Some((reply, consumer));
-        self.sessions.insert(session, Session { name, is_replaced, deliveries, opening });
+        let is_first = is_new && subscription.cursor.is_none();
+        self.sessions.insert(session, Session { name, is_first, is_replaced, deliveries, opening });
         fx.input(Input::Open { session, subscription, wall_ms: cairn_types::clock::wall_ms() });
+    }
+
+    /// Returns whether a session continues from a cursor.
+    pub(crate) fn resumes(&self, session: SessionId) -> bool {
+        self.sessions.get(&session).is_some_and(|open| !open.is_first)
     }
 
     pub(crate) fn on_opened(&mut self, session: SessionId, cursor: Cursor, gap: Option<Gap>) {
