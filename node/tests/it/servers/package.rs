@@ -130,7 +130,7 @@ fails test -e /var/lib/cairn
 test -f /etc/cairn/trust/root.pub
 
 # The archive has the same files, but its settings are an example.
-rm -r /etc/cairn
+rm -r /etc/cairn cairn.join
 tar -xzf cairn-*.tar.gz -C / --strip-components=1
 systemd-sysusers cairn.conf
 systemctl daemon-reload
