@@ -130,9 +130,11 @@ fn listed(set: &FileSet) -> Named {
 
 /// Returns the reason that a file's own name or content gives.
 fn classify(path: &str, bytes: &[u8], is_template: bool) -> Option<&'static str> {
-    // Windows tools write UTF-16, and everything that is looked for is ASCII.
+    // Windows tools write UTF-16, and everything that is looked for is ASCII. A key's armor shows it without a BOM.
     let bytes = match bytes {
-        [0xff, 0xfe, text @ ..] | [0xfe, 0xff, text @ ..] => {
+        [0xff, 0xfe, text @ ..]
+        | [0xfe, 0xff, text @ ..]
+        | text @ ([b'-', 0, ..] | [0, b'-', ..]) => {
             Cow::Owned(text.iter().copied().filter(|byte| *byte != 0).collect())
         }
         _ => Cow::Borrowed(bytes),
@@ -146,4 +148,20 @@ fn classify(path: &str, bytes: &[u8], is_template: bool) -> Option<&'static str>
         .iter()
         .any(|name| environment::has_secrets(name, &bytes, is_template))
         .then_some("an environment file")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn utf16_without_a_bom_hides_no_key() {
+        for (label, expected) in [("PRIVATE KEY", Some(PRIVATE_KEY)), ("CERTIFICATE", None)] {
+            let text = format!("-----BEGIN {label}-----\nMC4\n-----END {label}-----\n");
+            for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+                let bytes = Vec::from_iter(text.encode_utf16().flat_map(encode));
+                assert_eq!(classify("tls.key", &bytes, false), expected, "{label}");
+            }
+        }
+    }
 }
