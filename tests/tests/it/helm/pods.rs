@@ -225,7 +225,7 @@ fn move_to_etcd_and_upgrade(guide: &mut Guide<'_>) -> Result<()> {
     let nodes = guide.nodes;
     nodes.cluster(&["load-etcd", "registry.k8s.io/etcd:3.5.21-0"])?;
     let identities = "for pod in $(kubectl get pods --namespace cairn --output name | grep cairn-agents); do
-        kubectl exec $pod --namespace cairn --container cairn-agent -- cairn status | head -n 1 | cut -d : -f 1
+        kubectl exec $pod --namespace cairn --container cairn-agent -- cairn status | sed -n '1s/:.*//p'
     done | sort";
     let before = nodes.run(identities)?;
     guide.run_next("etcd: {endpoints")?;
