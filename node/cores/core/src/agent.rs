@@ -504,6 +504,12 @@ impl Agent {
         self.consumers.contains(name)
     }
 
+    /// Returns whether a new consumer began with a gap, and has not acknowledged it.
+    #[must_use]
+    pub fn has_first_gap(&self, name: &str) -> bool {
+        self.consumers.has_first_gap(name)
+    }
+
     /// Returns whether stored cursors are refused with [`ConsumerError::CursorHeld`].
     #[must_use]
     pub fn holds_cursors(&self) -> bool {

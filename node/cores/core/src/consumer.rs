@@ -124,6 +124,10 @@ impl Consumers {
         self.cursors.get(name).is_some()
     }
 
+    pub(crate) fn has_first_gap(&self, name: &str) -> bool {
+        self.cursors.has_first_gap(name)
+    }
+
     /// See [`Input::Open`](crate::Input::Open). `newest` returns where a new consumer starts, and whether
     /// that is a gap.
     pub(crate) fn open(
@@ -153,7 +157,8 @@ impl Consumers {
         let owner = self.cursors.owner(&name).after_open(instance);
         let owner = owner.ok_or_else(|| ConsumerError::Fenced { name: name.clone() })?;
         let stored = self.cursors.get(&name).cloned();
-        let mut has_gap = self.cursors.is_reset(&name) && cursor.is_none();
+        let was_reset = self.cursors.is_reset(&name);
+        let mut has_gap = was_reset && cursor.is_none();
         let is_new = stored.is_none();
         let is_stored = !is_new && !has_gap && cursor.is_none();
         let newest = || {
@@ -178,7 +183,7 @@ impl Consumers {
         }
         if has_gap {
             session.gap = Some(Gap::UNKNOWN);
-            self.cursors.keep_reset(&name);
+            self.cursors.keep_reset(&name, !was_reset);
         }
         if let Some(older) = self.by_name.get(&name).copied() {
             self.end(older, ConsumerError::Superseded { name: name.clone() }, out);

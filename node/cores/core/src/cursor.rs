@@ -38,6 +38,8 @@ struct Consumer {
     position: Option<Cursor>,
     /// Whether a gap is unacknowledged. `position` is `None` until the first session after the reset.
     is_reset: bool,
+    /// Whether that gap precedes the consumer's first cursor. It is not stored.
+    is_first_gap: bool,
     owner: Owner,
     /// `None` if no client has created or acknowledged it since the upgrade to release 0.12.
     privilege: Option<Privilege>,
@@ -221,7 +223,8 @@ impl Cursors {
         for name in &names {
             let Some(consumer) = self.known.get_mut(name) else { continue };
             (consumer.position, consumer.is_dirty) = (None, false);
-            (consumer.is_reset, consumer.is_idle_stored) = (true, true);
+            (consumer.is_reset, consumer.is_first_gap) = (true, false);
+            consumer.is_idle_stored = true;
             // Their write would be obsolete.
             consumer.in_flight.append(&mut consumer.queued);
         }
@@ -234,8 +237,14 @@ impl Cursors {
     }
 
     /// Keeps a name's gap, although its first cursor has been set.
-    pub(crate) fn keep_reset(&mut self, name: &str) {
-        self.known.get_mut(name).into_iter().for_each(|consumer| consumer.is_reset = true);
+    pub(crate) fn keep_reset(&mut self, name: &str, is_first_gap: bool) {
+        let Some(consumer) = self.known.get_mut(name) else { return };
+        consumer.is_reset = true;
+        consumer.is_first_gap |= is_first_gap;
+    }
+
+    pub(crate) fn has_first_gap(&self, name: &str) -> bool {
+        self.known.get(name).is_some_and(|consumer| consumer.is_reset && consumer.is_first_gap)
     }
 
     /// Durably raises the GC horizon of the cursors that cover all expired streams. Other cursors are

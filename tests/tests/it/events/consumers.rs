@@ -76,6 +76,9 @@ async fn a_consumer_at_a_starting_agent_gets_a_gap_only_if_it_has_missed_an_even
         let first = eventually(async || cluster.subscribe(new, "game").await);
         let (page, ()) = tokio::try_join!(first, connect)?;
         assert_eq!((page["gap"].is_null(), &page["events"]), (is_quiet, &json!([])), "{page}");
+        // The gap repeats until it is acknowledged, and never raises the alert.
+        assert_eq!(cluster.subscribe(new, "game").await?["gap"], page["gap"]);
+        assert!(cluster.metric(new, "cairn_consumer_gaps_total").await? < 1.0);
         cluster.agents[new].kill().await?;
     }
     Ok(())

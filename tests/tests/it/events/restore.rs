@@ -48,6 +48,7 @@ async fn resumes_with_a_gap(cluster: &Cluster) -> Result<()> {
     })
     .await?;
     assert_eq!(page["events"], json!([]));
+    assert!(cluster.metric(HOST, "cairn_consumer_gaps_total").await? >= 1.0);
     cluster.publish_event(0, "after the gap").await?;
     let query = format!("&cursor={}", page["cursor"].as_str().unwrap_or(""));
     pays(cluster, &query, "after the gap").await

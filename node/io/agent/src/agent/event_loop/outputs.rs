@@ -81,7 +81,8 @@ impl EventLoop {
             }
             Output::Opened { session, cursor, gap } => {
                 // In a busy fleet, many new pods begin with a gap, which would hide real losses.
-                if gap.is_some() && io.consumers.resumes(session) {
+                let is_loss = |name| !core.has_first_gap(name);
+                if gap.is_some() && io.consumers.name(session).is_some_and(is_loss) {
                     self.shared.metrics.consumer_gap();
                 }
                 io.consumers.on_opened(session, cursor, gap);

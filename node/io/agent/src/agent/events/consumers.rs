@@ -22,8 +22,6 @@ type AckReply = oneshot::Sender<Result<(), ConsumeError>>;
 
 struct Session {
     name: String,
-    /// Whether it begins without any cursor.
-    is_first: bool,
     /// Set when another session takes the name.
     is_replaced: Arc<AtomicBool>,
     deliveries: mpsc::Sender<Delivery>,
@@ -91,14 +89,12 @@ impl Consumers {
             completions: fx.completions(),
         };
         let opening = Some((reply, consumer));
-        let is_first = is_new && subscription.cursor.is_none();
-        self.sessions.insert(session, Session { name, is_first, is_replaced, deliveries, opening });
+        self.sessions.insert(session, Session { name, is_replaced, deliveries, opening });
         fx.input(Input::Open { session, subscription, wall_ms: cairn_types::clock::wall_ms() });
     }
 
-    /// Returns whether a session continues from a cursor.
-    pub(crate) fn resumes(&self, session: SessionId) -> bool {
-        self.sessions.get(&session).is_some_and(|open| !open.is_first)
+    pub(crate) fn name(&self, session: SessionId) -> Option<&str> {
+        self.sessions.get(&session).map(|open| open.name.as_str())
     }
 
     pub(crate) fn on_opened(&mut self, session: SessionId, cursor: Cursor, gap: Option<Gap>) {
@@ -131,7 +127,7 @@ impl Consumers {
             tracing::warn!(
                 topic,
                 names,
-                consumer = self.sessions.get(&session).map(|open| open.name.as_str()),
+                consumer = self.name(session),
                 "events withheld: their agent serves channels of other names; to deliver such events, \
                  publish them with the channel \"*\", or set CAIRN_FLEET_WIDE_EVENTS=true on that agent"
             );
