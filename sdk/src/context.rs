@@ -1,11 +1,14 @@
 //! The input of one evaluation, checked slot by slot.
 
 mod moved;
+mod omissions;
+mod timers;
 
 use std::sync::Arc;
 
 use cairn_bundle::context::ContextView;
 use cairn_bundle::guard::Guard;
+use cairn_bundle::inputs::{Input, InputSet};
 use cairn_bundle::ir::{INSTANT_MAX, On, Slot, Type};
 use cairn_bundle::layout::{
     ABI, ABI_AT, CTX_SLOTS_MAX, NOW_AT, PLAYER_AT, SEED_AT, TRIGGER_AT, context_bytes, slot_at,
@@ -15,12 +18,15 @@ use cairn_bundle::schema_hash::shape;
 use cairn_bundle::slot_names::{Moves, SlotNames};
 use cairn_bundle::value;
 
+use self::timers::Timers;
 use crate::{Error, Result, Version};
 
 /// An evaluation's input: the trigger and its fields, the player and the time. Create it once and
 /// reuse it; setters by index do not allocate. Every value is checked against its slot's range when
-/// it is set. Counters saturate at their limit and default to 0. Timers that are not set follow
-/// their schedule at [`Context::now_ms`].
+/// it is set. Counters saturate at their limit, and timers that are not set follow their schedule.
+///
+/// Without a seed, each evaluation draws a fresh one, and without a time it reads the clock. It fails with
+/// [`Error::Omitted`] if a rule reads a player or a counter that is not set.
 #[derive(Clone, Debug)]
 pub struct Context {
     version: Arc<Version>,
@@ -38,8 +44,14 @@ pub struct Context {
     /// Whether the game overrode each timer's schedule.
     overridden: Vec<bool>,
     has_overrides: bool,
-    /// See [`Context::audience_id`].
-    pub(crate) audience_id: Option<u64>,
+    omitted: InputSet,
+    /// The inputs of the trigger's rules, and the seed.
+    needs: InputSet,
+    all_counters: InputSet,
+    /// See [`Context::tolerate_omissions`].
+    pub(crate) is_tolerant: bool,
+    /// See [`Context::restrict`].
+    pub(crate) only_rule: Option<(u16, u16)>,
     /// `None` until the game sets the time.
     now_ms: Option<i64>,
     /// The cached timer states from the last schedule lookup.
@@ -87,6 +99,7 @@ impl Context {
             return Err(version.unknown("context with the slot count", &slots.to_string()));
         }
         let unset = fields.len();
+        let all_counters = InputSet::from_iter((0..counters as u16).map(Input::Counter));
         let mut context = Context {
             version: Arc::clone(version),
             on,
@@ -98,7 +111,11 @@ impl Context {
             counters: (0..counters as u16).filter_map(|at| image.counter_max(at)).collect(),
             overridden: vec![false; timers],
             has_overrides: false,
-            audience_id: None,
+            omitted: omissions::HEAD | all_counters,
+            needs: version.needs().of_trigger(on).with(Input::Seed),
+            all_counters,
+            is_tolerant: false,
+            only_rule: None,
             now_ms: None,
             windows: None,
             shape: 0,
@@ -111,11 +128,12 @@ impl Context {
         Ok(context)
     }
 
-    /// Resets every slot for the next evaluation. Keeps the player, the time, and the timer states derived from it.
+    /// Unsets the fields, counters and timers for the next evaluation. Keeps the seed, the player and the time.
     pub fn clear(&mut self) {
         self.set.fill(false);
         self.unset = self.fields.len();
         self.rejected_fields = 0;
+        self.omitted |= self.all_counters;
         if let Some(slots) = self.bytes.get_mut(slot_at(0)..) {
             slots.fill(0);
         }
@@ -131,10 +149,11 @@ impl Context {
         }
     }
 
-    /// Sets the seed of all draws.
+    /// Sets the seed of all draws, until it is changed. Pass an [`Outcome::seed`](crate::Outcome::seed) to replay it.
     #[inline]
     pub fn seed(&mut self, seed: u64) -> &mut Context {
         self.put(SEED_AT as usize, seed.to_le_bytes());
+        self.omitted.set(Input::Seed, false);
         self
     }
 
@@ -142,21 +161,14 @@ impl Context {
     #[inline]
     pub fn player(&mut self, player: u64) -> &mut Context {
         self.put(PLAYER_AT as usize, player.to_le_bytes());
-        self
-    }
-
-    /// Sets the id that audiences and experiments use instead of the player, until the next call. The agent needs
-    /// this for OpenFeature, whose keys have other ids in `bucket`.
-    #[doc(hidden)]
-    pub fn audience_id(&mut self, id: Option<u64>) -> &mut Context {
-        self.audience_id = id;
+        self.omitted.set(Input::Player, false);
         self
     }
 
     /// Sets the time, in milliseconds since the Unix epoch. Timers not overridden with [`Context::active`]
     /// follow their schedules, which costs two comparisons until one of them starts or ends. If the time
-    /// jumps between calls, set the timers first to avoid evaluating their schedules. While the time is unset or
-    /// 0, overrides of parameters follow the system time, and so do the timers that a `during` names.
+    /// jumps between calls, set the timers first to avoid evaluating their schedules. At the time 0,
+    /// overrides of parameters follow the system time, and so do the timers that a `during` names.
     ///
     /// # Errors
     /// `OutOfRange` outside 1970 to 9999, which the compiler relies on.
@@ -172,6 +184,7 @@ impl Context {
         }
         self.put(NOW_AT as usize, now_ms.to_le_bytes());
         self.now_ms = Some(now_ms);
+        self.omitted.set(Input::Time, false);
         if !self.overridden.is_empty()
             && !self.windows.as_ref().is_some_and(|cached| cached.hold(now_ms))
         {
@@ -182,18 +195,14 @@ impl Context {
 
     /// Sets the timers that the game has not overridden from their schedules.
     fn follow_schedules(&mut self) {
-        let Some(now_ms) = self.now_ms.filter(|_| self.overridden.contains(&false)) else { return };
-        if !self.windows.as_ref().is_some_and(|cached| cached.hold(now_ms)) {
-            self.version.windows_at(now_ms, &mut self.windows);
-        }
-        let Some(windows) = &self.windows else { return };
-        let first = slot_at(self.fields.len() + self.counters.len());
-        let slots = self.bytes.get_mut(first..).unwrap_or_default().as_chunks_mut().0.iter_mut();
-        for ((slot, active), overridden) in slots.zip(windows.active()).zip(&self.overridden) {
-            if !overridden {
-                *slot = i64::from(*active).to_le_bytes();
-            }
-        }
+        let Some(now_ms) = self.now_ms else { return };
+        let timers = Timers { start: self.timers().start, overridden: &self.overridden };
+        timers.write(&self.version, now_ms, &mut self.windows, &mut self.bytes);
+    }
+
+    pub(crate) fn timers(&self) -> Timers<'_> {
+        let start = slot_at(self.fields.len() + self.counters.len());
+        Timers { start, overridden: &self.overridden }
     }
 
     /// Sets a field by index to a raw value. Does not allocate.
@@ -278,6 +287,7 @@ impl Context {
         }
         let at = slot_at(self.fields.len() + usize::from(counter));
         self.put(at, count.min(max).to_le_bytes());
+        self.omitted.set(Input::Counter(counter), false);
         Ok(self)
     }
 
@@ -366,24 +376,36 @@ impl Context {
             return Err(self.length_error(bytes, needed_bytes));
         }
         let timer_slots = bytes.get(slot_at(fields + counters)..).unwrap_or_default();
-        if let Some(guard) = Guard::find(timer_slots)
+        let guard = Guard::find(timer_slots);
+        if let Some(guard) = guard
             && guard.id() != self.accepted_guard
         {
             self.version.check_guard(guard).map_err(|error| self.record_error(error))?;
             self.accepted_guard = guard.id();
         }
+        let stated = guard.and_then(|guard| InputSet::stated(guard, counters));
         self.seed(view.seed()).player(view.player());
         if let Some(names) = SlotNames::find(timer_slots, counters) {
             if std::mem::replace(&mut self.names_id, names.id()) != names.id() {
                 self.moves = names.moves(self.version.image()).map(Arc::new);
             }
             if let Some(moves) = self.moves.clone() {
-                return self.load_moved(view, counters, &moves);
+                self.load_moved(view, counters, &moves)?;
+                self.adopt(stated, Some(&moves));
+                return Ok(());
             }
         }
         self.load_slots(view, counters)?;
+        self.load_timers(view, fields + counters, timers)?;
+        self.adopt(stated, None);
+        Ok(())
+    }
+
+    /// Copies the time, and those of `timers` slots from `first` on that the game has set.
+    #[inline(always)]
+    fn load_timers(&mut self, view: ContextView<'_>, first: usize, timers: usize) -> Result<()> {
         // Code generated by an earlier release cannot distinguish an inactive timer from an unset one.
-        let marks_overrides = made_for.is_some();
+        let marks_overrides = view.made_for().is_some();
         if marks_overrides && !view.sets_timers() && !self.has_overrides {
             // The timer slots still hold the scheduled states from the previous load.
             return self.now_ms(view.now_ms()).map(drop);
@@ -391,7 +413,7 @@ impl Context {
         self.overridden.fill(false);
         self.has_overrides = false;
         for timer in 0..timers.min(self.overridden.len()) {
-            let active = view.slot(fields + counters + timer) != 0;
+            let active = view.slot(first + timer) != 0;
             if view.sets_timer(timer) || (!marks_overrides && active) {
                 self.active(timer as u16, active)?;
             }
@@ -512,7 +534,8 @@ impl Context {
         &self.version
     }
 
-    /// The bytes that a fragment reads; with the bundle's digest they replay the decision.
+    /// The bytes that a fragment reads; with the bundle's digest they replay the decision. Omitted inputs are 0
+    /// in them, so set the seed and the time first.
     ///
     /// # Errors
     /// `Unset` names the first field that was not set.

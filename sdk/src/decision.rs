@@ -112,6 +112,13 @@ impl Iterator for Fired {
 }
 
 impl<'a> Decision<'a> {
+    /// See [`Outcome::seed`](crate::Outcome::seed).
+    #[must_use]
+    #[inline]
+    pub fn seed(&self) -> u64 {
+        self.run.seed
+    }
+
     /// The rules that fired, in order of fragments and rules.
     #[inline]
     pub fn fired(&self) -> impl Iterator<Item = (u16, u16)> {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use cairn_bundle::bundle_error::BundleError;
 use cairn_bundle::image::ImageError;
+use cairn_bundle::inputs::Input;
 use cairn_bundle::loot::LootError;
 use cairn_bundle::pity::PityError;
 use cairn_bundle::value::ValueError;
@@ -193,6 +194,21 @@ pub enum Error {
         on: String,
         /// The number of unset fields.
         missing: usize,
+    },
+    /// A rule or a loot table needs an input that the game has left out.
+    #[error(
+        "{needed_by} needs {}`{name}`: {remedy}",
+        if matches!(.input, Input::Counter(_)) { "the counter " } else { "" }
+    )]
+    Omitted {
+        /// The first such input.
+        input: Input,
+        /// `player`, `pity`, `context`, or the name of a counter.
+        name: String,
+        /// The rule or the table.
+        needed_by: String,
+        /// The change that the game needs.
+        remedy: String,
     },
     /// A name or index does not exist in this version.
     #[error("no {what} `{name}` in {ruleset} {version}")]

@@ -35,7 +35,7 @@ impl Evaluation {
         }
     }
 
-    /// Runs every fragment of the context's trigger or timer. `given` are the context's bytes.
+    /// Runs every fragment of the context's trigger or timer. `given` are the context's completed bytes.
     #[inline(always)]
     pub(crate) fn run(
         &mut self,
@@ -86,7 +86,8 @@ impl Evaluation {
             }
         }
         if let Some(recorder) = recorder {
-            recorder.record_evaluation(context.on(), given, context.timer_overrides(), run.fired());
+            let inputs = (given, context.timer_overrides(), context.omitted());
+            recorder.record_evaluation(context.on(), inputs, run.fired());
         }
         Ok(())
     }
@@ -121,14 +122,14 @@ impl Evaluation {
         &mut self,
         version: &Version,
         instances: &mut Instances,
-        context: &Context,
+        (given, context): (&[u8], &Context),
         masks: &mut [(u16, u64)],
     ) -> Result<()> {
         let (_, fragments) = self.layout.group(context.on());
-        let mut bytes = context.bytes()?;
-        if let Some(patch) = &mut self.patch {
-            bytes = patch.apply(version, (bytes, Some(context)), fragments, instances);
-        }
+        let bytes = match &mut self.patch {
+            Some(patch) => patch.apply(version, (given, Some(context)), fragments, instances),
+            None => given,
+        };
         for &fragment in fragments {
             let Some(meta) = version.fragments().get(usize::from(fragment)) else { continue };
             if !masks.iter().any(|(table, _)| meta.masks.contains(table)) {

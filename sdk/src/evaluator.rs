@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cairn_bundle::context::ContextView;
+use cairn_bundle::inputs::Input;
 use cairn_bundle::ir::{On, Slot};
 use cairn_bundle::loot::Gives;
 use cairn_bundle::page::Key;
@@ -16,6 +17,7 @@ use crate::evaluation::Evaluation;
 use crate::fork::Section;
 use crate::instances::{Instances, Layout};
 use crate::meter::Recorder;
+use crate::omitted::{self, Completion};
 use crate::pool::{Pool, Share};
 use crate::runner::Sandbox;
 use crate::unit::FragmentKills;
@@ -28,6 +30,7 @@ pub struct Evaluator {
     source: Source,
     version: Arc<Version>,
     state: Evaluation,
+    completion: Completion,
     /// The key of the loaded parameter page; `None` after [`Evaluator::set_params`].
     page: Option<Key>,
     /// The applied kill switches; `None` after [`Evaluator::kill`].
@@ -81,6 +84,8 @@ impl Evaluator {
     pub(crate) fn warm(&mut self, now_ms: i64) {
         let version = Arc::clone(&self.version);
         version.loot();
+        let _ = version.needs();
+        self.completion.warm(&version, now_ms);
         for (meta, fragment) in version.fragments().iter().zip(0u16..) {
             let Ok(mut context) = Context::new(&version, meta.on) else { continue };
             if let On::Trigger(trigger) = meta.on {
@@ -121,6 +126,7 @@ impl Evaluator {
             source,
             version: Arc::clone(version),
             state: Evaluation::new(version, layout),
+            completion: Completion::new(version),
             page: Some(version.page().key),
             kills: Some(Kills::default()),
             overdue_revision: 0,
@@ -295,14 +301,15 @@ impl Evaluator {
     /// Runs every fragment of the context's trigger or timer and collects what fired.
     ///
     /// # Errors
-    /// `OtherVersion`, `Unset`; `Trap` when a fragment fails that has a rule with
+    /// `OtherVersion`, `Unset`, `Omitted`; `Trap` when a fragment fails that has a rule with
     /// `on_fault = "fail"` (others are listed in [`Outcome::faults`]).
     pub fn eval(&mut self, context: &Context, outcome: &mut Outcome) -> Result<()> {
         self.check_version(context)?;
         let bytes = context.bytes_for_eval()?;
         self.catch_up();
         outcome.clear();
-        let Evaluator { source, state, .. } = self;
+        let Evaluator { source, state, completion, .. } = self;
+        let bytes = completion.for_rules(context, bytes, &state.kills)?;
         let version = &*self.version;
         match source {
             Source::Own(instances) => {
@@ -328,7 +335,8 @@ impl Evaluator {
         self.check_version(context)?;
         let bytes = context.bytes_for_eval()?;
         self.catch_up();
-        let Evaluator { source, state, .. } = self;
+        let Evaluator { source, state, completion, .. } = self;
+        let bytes = completion.for_rules(context, bytes, &state.kills)?;
         let version = &*self.version;
         match source {
             Source::Own(instances) => {
@@ -354,13 +362,13 @@ impl Evaluator {
     }
 
     /// Builds a request to roll a loot table outside any rule, for [`Version::roll_request`]. The table is
-    /// identified by its game id or its name. Conditional entries are evaluated against the context; they are
-    /// excluded if the table is not `on` the context's trigger and no rule of that trigger rolls it. Kill
+    /// identified by its game id or its name. Conditional entries are evaluated against the context, so a table
+    /// that has any must be `on` the context's trigger, or be rolled by one of its rules. Kill
     /// switches of rules have no effect here. Draws are the same as in [`Version::roll`]. Allocates nothing after the
     /// first few calls.
     ///
     /// # Errors
-    /// `Unknown` table, `OtherVersion`, `Unset`, `Trap`.
+    /// `Unknown` table, `OtherVersion`, `Unset`, `Omitted`, `Trap`.
     pub fn request(
         &mut self,
         context: &Context,
@@ -370,7 +378,7 @@ impl Evaluator {
         self.check_version(context)?;
         let bytes = context.bytes()?;
         self.catch_up();
-        let Evaluator { source, version, state, masks, .. } = self;
+        let Evaluator { source, version, state, completion, masks, .. } = self;
         let (image, table) = (version.image(), version.table(table)?);
         masks.clear();
         masks.push((table, version.unconditional(table)));
@@ -385,8 +393,18 @@ impl Evaluator {
             }
             step += 1;
         }
-        let mut fill =
-            |instances: &mut Instances| state.fill_masks(version, instances, context, masks);
+        let mut omitted = *context.omitted();
+        omitted.set(Input::Context, !omitted.contains(Input::Unstated));
+        let tables = masks.iter().map(|(table, _)| *table);
+        let missing = version.needs().of_roll(tables, context.on()) & omitted;
+        if !missing.without_defaults().is_empty() && !context.is_tolerant {
+            let error = omitted::roll_error(version, table, missing.without_defaults());
+            return Err(context.record_error(error));
+        }
+        let bytes = completion.fill(context, bytes, missing.contains(Input::Time));
+        let mut fill = |instances: &mut Instances| {
+            state.fill_masks(version, instances, (bytes, context), masks)
+        };
         match source {
             Source::Own(instances) => fill(instances)?,
             Source::Shared { share, .. } => share.lend(version, fill)?,
@@ -403,7 +421,8 @@ impl Evaluator {
 
     /// Runs one fragment on a context's bytes and returns its output as [`cairn_bundle::layout`]
     /// describes it. The hot path: no allocation, no system call. A disabled fragment returns an
-    /// empty slice, and disabled rules have their bit cleared.
+    /// empty slice, and disabled rules have their bit cleared. The bytes are used as they are, so they must have
+    /// every input.
     ///
     /// # Errors
     /// `RawContext` if the context is too short; `Unknown` past the last fragment; `Trap`.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::permissions::{self, FileKind};
 use crate::{Result, Scope};
 
-/// In place of a zone or shard, makes a [`Reader`](crate::Reader) take that of its agent.
+/// In place of a zone or shard, stands for that of the agent, as omitting it does.
 pub const HOST: &str = "@host";
 const FILE_BYTES_MAX: u64 = 4 << 10;
 
@@ -37,7 +37,11 @@ pub(crate) fn decode(text: &str) -> Scope {
     Scope { zone: name("zone "), shard: name("shard ") }
 }
 
-/// A reader's scope, which may refer to the host's.
+fn is_hosts(name: Option<&str>) -> bool {
+    name.is_none_or(|name| name == HOST)
+}
+
+/// A reader's scope, completed with the host's.
 #[derive(Debug)]
 pub(crate) struct Placement {
     requested: Scope,
@@ -53,7 +57,7 @@ impl Placement {
     /// Reads the host's scope, if the reader needs it.
     pub(crate) fn refresh(&mut self, state: &Path) -> Result<()> {
         let Scope { zone, shard } = &self.requested;
-        if [zone.as_deref(), shard.as_deref()].contains(&Some(HOST))
+        if (is_hosts(zone.as_deref()) || is_hosts(shard.as_deref()))
             && let Some(bytes) =
                 permissions::read(&scope_path(state), FILE_BYTES_MAX, FileKind::Data)?
         {
@@ -64,7 +68,7 @@ impl Placement {
 
     pub(crate) fn scope(&self) -> Scope {
         let pick = |requested: &Option<String>, host: &Option<String>| {
-            if requested.as_deref() == Some(HOST) { host.clone() } else { requested.clone() }
+            if is_hosts(requested.as_deref()) { host.clone() } else { requested.clone() }
         };
         let Placement { requested, host } = self;
         Scope {

@@ -9,10 +9,10 @@
 //! interpreter; see [`Code::open`].
 //!
 //! ```no_run
-//! use cairn_sdk::{Context, Outcome, Pity, Reader, host_scope};
+//! use cairn_sdk::{Context, Outcome, Pity, Reader};
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let state = std::path::Path::new("/var/lib/cairn");
-//! let mut reader = Reader::open_at(state, "treasure_hunt/prod", host_scope())?;
+//! let mut reader = Reader::open(state, "treasure_hunt/prod")?;
 //! let mut version = reader.pin();
 //! let mut outcome = Outcome::new();
 //! // Once a frame:
@@ -28,11 +28,11 @@
 //! ] {
 //!     context.set_text(field, value)?;
 //! }
-//! // The seed decides every draw, so each evaluation needs a new one.
-//! let seed = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ());
-//! context.seed(seed).player(1);
-//! // Timers follow their schedules at this time.
-//! context.now_ms(std::time::UNIX_EPOCH.elapsed()?.as_millis().try_into()?)?;
+//! // The evaluation draws a fresh seed, and reads the clock.
+//! context.player(1);
+//! for counter in ["claims", "claims_hourly", "boss_runs"] {
+//!     context.rate_named(counter, 0)?;
+//! }
 //! reader.evaluator()?.eval(&context, &mut outcome)?;
 //! // The player's pity counters, from the player's stored record.
 //! let mut pity = Pity::new(&version);
@@ -69,8 +69,8 @@
 //! `all` (the default), `counts` or `off`. `CAIRN_PROGRAM` replaces the executable's name in reports.
 //!
 //! # Zones and shards
-//! A rule set can override a parameter by zone and shard. [`Reader::open_at`] and
-//! [`Version::open_at`] take a [`Scope`]. Values are resolved once, when a version is loaded, so
+//! A rule set can override a parameter by zone and shard. A reader has those of its agent, unless
+//! [`Reader::open_at`] names others. Values are resolved once, when a version is loaded, so
 //! [`Version::param_raw`] remains an index into a page and overrides add no evaluation cost.
 //! [`Evaluator::relocate`] changes an evaluator's scope, for a host that serves several shards.
 //!
@@ -131,6 +131,7 @@ mod mailbox;
 mod map;
 #[doc(hidden)]
 pub mod meter;
+mod omitted;
 mod outcome;
 mod overdue;
 mod patch;
@@ -148,6 +149,7 @@ pub mod report;
 mod reporter;
 mod roll;
 mod runner;
+mod seed;
 #[cfg(unix)]
 mod signals;
 #[doc(hidden)]
@@ -159,6 +161,7 @@ mod version;
 
 pub use agent::Agent;
 pub use cairn_bundle::content::{self, Cell, Content, Key, Row, Table};
+pub use cairn_bundle::inputs::Input;
 pub use cairn_bundle::ir::{Audience, On, OnFault, Slot, Type};
 pub use cairn_bundle::loot::{Drop, Roll};
 pub use cairn_bundle::page::Page;
@@ -186,6 +189,7 @@ pub use progress::requests::{REQUEST_TIMEOUT, Request};
 pub use reader::Reader;
 #[doc(hidden)]
 pub use reporter::name_sdk;
+pub use seed::fresh_seed;
 pub use version::Version;
 
 /// The result type of this crate.

@@ -100,6 +100,13 @@ impl Outcome {
         Outcome::default()
     }
 
+    /// The seed of the evaluation's draws: the context's, or else a fresh one. Store it to replay the decision.
+    #[must_use]
+    #[inline]
+    pub fn seed(&self) -> u64 {
+        self.seed
+    }
+
     #[inline]
     pub(crate) fn clear(&mut self) {
         self.fired.clear();

@@ -60,8 +60,7 @@ impl Patch {
         let (Some(meta), Some(view)) = (meta, ContextView::new(bytes, 0)) else { return bytes };
         let (image, targeting) = (&version.declared, version.declared.targeting());
         let overridden = context.map_or(&[][..], Context::timer_overrides);
-        let player = context.and_then(|context| context.audience_id).unwrap_or(view.player());
-        let query = Query { scope: &self.scope, player, now_ms: view.now_ms() };
+        let query = Query { scope: &self.scope, player: view.player(), now_ms: view.now_ms() };
         let query = query.or_now(targeting.overrides());
         // A generated context, and one without a time, hold only the timers that the game has set.
         let has_all_timers = view.now_ms() != 0 && view.made_for().is_none();

@@ -87,8 +87,7 @@ impl Drop for Reader {
 }
 
 impl Reader {
-    /// Opens the channel `<ruleset>/<name>` in an agent's state directory, without a zone or shard:
-    /// parameters have their defaults.
+    /// Opens the channel `<ruleset>/<name>` in an agent's state directory, with the agent's zone and shard.
     ///
     /// `state_dir` may instead be a bundle file of that rule set, as `cairn build --watch --out` writes it. The
     /// reader then needs no agent, and checks the file for a new version five times a second.
@@ -100,9 +99,8 @@ impl Reader {
         Reader::open_at(state_dir, channel, Scope::default())
     }
 
-    /// Opens a channel for a zone or shard: every version has that scope's parameter values. The
-    /// agent's own zone is not inherited, because one machine may serve games of several shards.
-    /// To take it, pass [`host_scope`](crate::host_scope), or [`HOST`](crate::HOST) as one of the two names.
+    /// Opens a channel for a zone or shard: every version has that scope's parameter values. A name that
+    /// it omits is the agent's.
     ///
     /// # Errors
     /// As [`Reader::open`].

@@ -1,20 +1,24 @@
 //! Loot rolls, by table or as requested by a rule.
 
+use cairn_bundle::inputs::{Input, InputSet};
 use cairn_bundle::loot::{self, Drop, Indexed, Roll};
 
-use crate::{LootRequest, Pity, Result, Version};
+use crate::{LootRequest, Pity, Result, Version, omitted};
+
+const NO_CONTEXT: InputSet = InputSet::NONE.with(Input::Context);
 
 impl Version {
-    /// Rolls a table outside any rule, by its game id or its name. Conditional entries are excluded
-    /// (see [`crate::Evaluator::request`]), and draws are keyed by the table's name. There is no
-    /// player: pity counters start at 0 and are discarded.
+    /// Rolls a table outside any rule, by its game id or its name. Draws are keyed by the table's name and
+    /// `seed`, for which [`fresh_seed`](crate::fresh_seed) will do.
     ///
     /// # Errors
-    /// `Unknown` table, or `Loot`.
+    /// `Unknown` table, or `Loot`. `Omitted` if the table has pity, for which there is [`Version::roll_table`], or
+    /// conditional entries, for which there is [`crate::Evaluator::request`].
     pub fn roll(&self, table: &str, seed: u64, count: u32) -> Result<Vec<Drop<'_>>> {
         let index = self.table(table)?;
         let mut drops = Vec::new();
-        self.roll_table(index, seed, count, &mut Pity::new(self), &mut drops)?;
+        let (omitted, mut pity) = (NO_CONTEXT.with(Input::Pity), Pity::new(self));
+        self.roll_without_context(index, (seed, count), omitted, &mut pity, &mut drops)?;
         Ok(drops)
     }
 
@@ -22,7 +26,8 @@ impl Version {
     /// allocates nothing after the version's first roll, once `out` has grown.
     ///
     /// # Errors
-    /// `OtherPity` or `Loot`; `pity` and `out` then reflect the rolls made before the error.
+    /// `Omitted` if the table has conditional entries. After `OtherPity` or `Loot`, `pity` and `out` reflect the rolls
+    /// made before the error.
     pub fn roll_table<'a>(
         &'a self,
         table: u16,
@@ -31,6 +36,25 @@ impl Version {
         pity: &mut Pity,
         out: &mut Vec<Drop<'a>>,
     ) -> Result<()> {
+        self.roll_without_context(table, (seed, count), NO_CONTEXT, pity, out)
+    }
+
+    /// As [`Version::roll_table`], but fails only if the table needs an input in `omitted`. Otherwise it leaves out
+    /// the conditional entries.
+    #[doc(hidden)]
+    #[inline]
+    pub fn roll_without_context<'a>(
+        &'a self,
+        table: u16,
+        (seed, count): (u64, u32),
+        omitted: InputSet,
+        pity: &mut Pity,
+        out: &mut Vec<Drop<'a>>,
+    ) -> Result<()> {
+        let missing = self.needs().of_table(table) & omitted;
+        if !missing.is_empty() {
+            return Err(self.record_error(None, omitted::roll_error(self, table, missing)));
+        }
         let roll = Roll {
             table,
             count,

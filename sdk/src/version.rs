@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, TryLockError};
 use cairn_bundle::content::{Cell, Content, Table};
 use cairn_bundle::guard::Claims;
 use cairn_bundle::image::{self, Image, ImageError};
+use cairn_bundle::inputs::Needs;
 use cairn_bundle::ir::On;
 use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::page::Page;
@@ -51,6 +52,7 @@ pub struct Version {
     /// By loot table.
     tables: Vec<TableDraw>,
     loot: Arc<OnceLock<Option<Loot>>>,
+    needs: Arc<OnceLock<Needs>>,
     schema: OnceLock<Digest>,
     /// Computed for the first generated context.
     pub(crate) claims: Arc<OnceLock<Claims>>,
@@ -140,6 +142,7 @@ impl Version {
             fragments: fragments.into(),
             tables,
             loot: Arc::default(),
+            needs: Arc::default(),
             schema,
             claims: Arc::default(),
             schedules: Arc::default(),
@@ -198,6 +201,7 @@ impl Version {
             fragments: Arc::clone(&self.fragments),
             tables: self.tables.clone(),
             loot: Arc::clone(&self.loot),
+            needs: Arc::clone(&self.needs),
             schema: self.schema.clone(),
             claims: Arc::clone(&self.claims),
             schedules: Arc::clone(&self.schedules),
@@ -244,6 +248,14 @@ impl Version {
             let params = self.image.params().map(|param| (param.name, param.slot, param.unit));
             schema_hash(self.image.context_hash(), params, self.fragments())
         })
+    }
+
+    /// The inputs that the rules and loot tables read. The first call is linear in the size of the code.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn needs(&self) -> &Needs {
+        fork::once(&self.needs, || Needs::of(&self.declared, &self.fragments))
     }
 
     /// Descriptions of the code fragments, by index.

@@ -5,13 +5,15 @@
 //! layout. A version rejects a claim if it has that subject with another layout. A single hash would not do,
 //! because generated code must keep working when values are added, and after a rollback.
 //!
-//! The guard follows the timers' slots, and the header counts its words as timers that the game has not set.
+//! The guard follows the timers' slots, and the header counts its words as timers that the game has not set. Its
+//! last claims state the context's [omitted inputs](crate::inputs).
 
 use std::collections::BTreeSet;
 
 use cairn_merkle::Digest;
 
 use crate::image::Image;
+use crate::inputs;
 use crate::ir::{Audience, On, Type};
 use crate::meta::{FragmentMeta, OutcomeMeta, PayloadMeta};
 use crate::schema_hash::labels;
@@ -51,6 +53,11 @@ impl<'a> Guard<'a> {
         (self.claims.len() + 1) * 8
     }
 
+    #[inline]
+    pub(crate) fn claims(self) -> &'a [[u8; 8]] {
+        self.claims
+    }
+
     /// A hash of the claims, so that a reader checks them only once. Never 0.
     #[must_use]
     #[inline]
@@ -59,7 +66,7 @@ impl<'a> Guard<'a> {
     }
 }
 
-/// Encodes a trigger's guard as 64-bit words. The result is empty if there are no claims.
+/// Encodes the guard of a trigger's new context as 64-bit words.
 #[must_use]
 pub fn words<B: AsRef<[u8]>>(
     image: &Image<B>,
@@ -89,12 +96,12 @@ pub fn words<B: AsRef<[u8]>>(
         let spaced = all.iter().rev().step_by(all.len().div_ceil(POSITIONS_MAX).max(1));
         positions.extend(spaced.map(|[_, position]| *position));
     }
-    let mut words: Vec<u64> = claims.into_iter().chain(positions).take(CLAIMS_MAX).collect();
-    if !words.is_empty() {
-        let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
-        let head = u32::from_le_bytes([MARKER[0], MARKER[1], words.len() as u8, 0]);
-        words.push(hash(&[&bytes]) << 24 | u64::from(head));
-    }
+    let omitted = inputs::claims(image.counter_count());
+    let layout = claims.into_iter().chain(positions).take(CLAIMS_MAX - omitted.len());
+    let mut words: Vec<u64> = layout.chain(omitted).collect();
+    let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();
+    let head = u32::from_le_bytes([MARKER[0], MARKER[1], words.len() as u8, 0]);
+    words.push(hash(&[&bytes]) << 24 | u64::from(head));
     words
 }
 

@@ -9,6 +9,7 @@
 //! | [`whitelist`], [`layout`] | the permitted code, and the layout of its inputs and outputs |
 //! | [`image`], [`page`], [`scope`] | what games map, with the parameters of their zone and shard |
 //! | [`guard`], [`typed_name`] | the types that generated code expects of a version |
+//! | [`inputs`] | the inputs that rules need, and those that a context omits |
 //! | [`content`] | plain files, data tables, and text and list parameters |
 //! | [`targeting`] | parameter values by player and time |
 //! | [`loot`], [`pity`], [`rng`], [`schedule`] | rolls, draws and timers |
@@ -27,6 +28,7 @@ mod fragment;
 pub mod guard;
 pub mod image;
 pub mod inclusion;
+pub mod inputs;
 pub mod ir;
 pub mod key;
 pub mod layout;

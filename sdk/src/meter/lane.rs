@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
+use cairn_bundle::inputs::{Input, InputSet};
 use cairn_bundle::ir::On;
-use cairn_bundle::layout::{SET_AT, SET_TIMERS_MAX};
+use cairn_bundle::layout::{NOW_AT, SET_AT, SET_TIMERS_MAX};
 use cairn_bundle::limits::SCOPE_NAME_BYTES_MAX;
 use cairn_bundle::scope::Scope;
+use cairn_bundle::targeting::now_ms;
 
 /// Words in the ring: 32 KiB, or a few hundred inputs of a typical trigger.
 const RING_WORDS: usize = 4_096;
@@ -149,8 +151,7 @@ impl Recorder {
     pub(crate) fn record_evaluation(
         &mut self,
         on: On,
-        bytes: &[u8],
-        set_timers: &[bool],
+        (bytes, set_timers, omitted): (&[u8], &[bool], &InputSet),
         fired: impl Iterator<Item = (u16, u16)>,
     ) {
         let lane = &*self.lane;
@@ -162,12 +163,12 @@ impl Recorder {
             }
         }
         if lane.thresholds.get(slot).is_some_and(|below| u64::from(phase) < below.load(Relaxed)) {
-            self.sample(slot, bytes, set_timers);
+            self.sample(slot, bytes, set_timers, omitted);
         }
     }
 
     #[cold]
-    fn sample(&self, slot: usize, bytes: &[u8], set_timers: &[bool]) {
+    fn sample(&self, slot: usize, bytes: &[u8], set_timers: &[bool], omitted: &InputSet) {
         let lane = &*self.lane;
         let (words, _) = bytes.as_chunks::<8>();
         let scope = &self.scope.as_chunks::<8>().0[..self.scope_bytes.div_ceil(8)];
@@ -189,6 +190,10 @@ impl Recorder {
             let bits = set.iter().rev().fold(0, |bits, set| bits << 1 | u64::from(*set));
             put(1 + SET_AT as usize / 8 + at, bits);
         }
+        // The evaluation reads the clock only for rules that need it, but a preview may have such rules.
+        if omitted.contains(Input::Time) {
+            put(1 + NOW_AT as usize / 8, now_ms().cast_unsigned());
+        }
         lane.written.store(start.wrapping_add(length), Release);
     }
 }
@@ -205,7 +210,11 @@ mod tests {
         // The first round is a burst; the others have adapted rates.
         for sampled_max in [RING_WORDS, 70, 70] {
             for trigger in std::iter::repeat_n(0, 50_000).chain([1]) {
-                recorder.record_evaluation(On::Trigger(trigger), &[0; 72], &[], std::iter::empty());
+                recorder.record_evaluation(
+                    On::Trigger(trigger),
+                    (&[0; 72], &[], &InputSet::NONE),
+                    std::iter::empty(),
+                );
             }
             let sampled = lane.drain(&[50_000, 1]);
             assert_eq!(sampled.iter().filter(|one| one.slot == 1).count(), 1);

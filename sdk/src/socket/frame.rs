@@ -372,9 +372,16 @@ impl<'a> Writer<'a> {
         self.add_at(self.drops_at, 1);
     }
 
+    /// Writes the seed that was drawn for a request without one.
     #[inline]
-    pub(super) fn end(&mut self, misses: &[u32]) {
+    pub(super) fn seed(&mut self, drawn: Option<u64>) {
+        drawn.into_iter().for_each(|seed| self.put_le::<8>(seed));
+    }
+
+    #[inline]
+    pub(super) fn end(&mut self, misses: &[u32], drawn_seed: Option<u64>) {
         self.misses(misses);
+        self.seed(drawn_seed);
         self.close();
     }
 
@@ -423,7 +430,7 @@ mod tests {
                 }
                 writer.fail(&error);
                 writer.open(STATUS_OK);
-                writer.end(&[]);
+                writer.end(&[], None);
             }
             writer.finish();
             outbox

@@ -5,11 +5,13 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use cairn_bundle::context::ContextView;
+use cairn_bundle::guard::Guard;
+use cairn_bundle::inputs::{Input, InputSet};
 use cairn_bundle::ir::On;
 use cairn_bundle::loot::Drop;
 
 use super::frame::{ROLLED, Writer};
-use crate::{Context, Error, Evaluator, Pity, Result, Version};
+use crate::{Context, Error, Evaluator, Pity, Result, Version, fresh_seed};
 
 /// One evaluation or roll request. It is untrusted, and every byte is validated.
 #[derive(Debug)]
@@ -22,6 +24,19 @@ pub struct Packed<'a> {
     pub pity: Vec<(&'a str, &'a str, u64)>,
 }
 
+impl Packed<'_> {
+    /// Returns the inputs that a roll without a trigger omits.
+    pub fn omitted_by_roll(&self) -> InputSet {
+        let slots = ContextView::new(self.context, 0).map_or(&[][..], |view| view.slots());
+        match Guard::find(slots).and_then(|guard| InputSet::stated(guard, 0)) {
+            Some(stated) => {
+                (stated & InputSet::NONE.with(Input::Seed).with(Input::Pity)).with(Input::Context)
+            }
+            None => InputSet::NONE.with(Input::Unstated),
+        }
+    }
+}
+
 /// The contexts and pity counters of one version, which are reused between requests.
 pub struct Inputs {
     version: Arc<Version>,
@@ -29,12 +44,20 @@ pub struct Inputs {
     pity: Pity,
     /// Whether `pity` may hold nonzero counters.
     has_pity: bool,
+    /// See [`Context::tolerate_omissions`].
+    is_tolerant: bool,
 }
 
 impl Inputs {
     pub fn new(version: &Arc<Version>) -> Inputs {
         let (version, pity) = (Arc::clone(version), Pity::new(version));
-        Inputs { version, contexts: BTreeMap::new(), pity, has_pity: false }
+        Inputs { version, contexts: BTreeMap::new(), pity, has_pity: false, is_tolerant: false }
+    }
+
+    /// See [`Context::tolerate_omissions`].
+    #[must_use]
+    pub fn tolerating(self, is_tolerant: bool) -> Inputs {
+        Inputs { is_tolerant, ..self }
     }
 
     /// Evaluates one request, and writes its result. After an error, call [`Writer::fail`].
@@ -47,8 +70,9 @@ impl Inputs {
         on_drop: impl Fn(&Drop<'_>),
     ) -> Result<()> {
         self.restore_pity(input)?;
-        let Inputs { version, contexts, pity, has_pity } = self;
-        let decision = evaluator.decide(context(contexts, version, input)?)?;
+        let Inputs { version, contexts, pity, has_pity, is_tolerant } = self;
+        let context = context(contexts, version, input, *is_tolerant)?;
+        let decision = evaluator.decide(context)?;
         writer.begin(&decision);
         decision.emit(
             #[inline(always)]
@@ -61,12 +85,12 @@ impl Inputs {
                 })
             },
         )?;
-        writer.end(if *has_pity { pity.counts() } else { &[] });
+        let drawn = context.omitted().contains(Input::Seed).then(|| decision.seed());
+        writer.end(if *has_pity { pity.counts() } else { &[] }, drawn);
         Ok(())
     }
 
-    /// Rolls a table by id or name, and appends the response. Conditional entries are evaluated against the context,
-    /// and excluded if there is none.
+    /// Rolls a table by id or name, and appends the response. Conditional entries are evaluated against the context.
     pub fn roll(
         &mut self,
         evaluator: &mut Evaluator,
@@ -76,21 +100,31 @@ impl Inputs {
         on_drop: impl Fn(&Drop<'_>),
     ) -> Result<()> {
         self.restore_pity(input)?;
-        let Inputs { version, contexts, pity, has_pity } = self;
+        let Inputs { version, contexts, pity, has_pity, is_tolerant } = self;
         *has_pity = true;
         let mut drops = Vec::new();
-        if input.on.is_none() {
-            let seed = ContextView::new(input.context, 0).map_or(0, |view| view.seed());
-            version.roll_table(version.table(table)?, seed, count, pity, &mut drops)?;
+        let drawn = if input.on.is_none() {
+            let (table, omitted) = (version.table(table)?, input.omitted_by_roll());
+            let drawn = omitted.contains(Input::Seed).then(fresh_seed);
+            let given = ContextView::new(input.context, 0).map_or(0, |view| view.seed());
+            let (roll, refused) = (
+                (drawn.unwrap_or(given), count),
+                if *is_tolerant { InputSet::NONE } else { omitted },
+            );
+            version.roll_without_context(table, roll, refused, pity, &mut drops)?;
+            drawn
         } else {
-            let request = evaluator.request(context(contexts, version, input)?, table, count)?;
+            let context = context(contexts, version, input, *is_tolerant)?;
+            let request = evaluator.request(context, table, count)?;
             version.roll_request(&request, pity, &mut drops)?;
-        }
+            context.omitted().contains(Input::Seed).then_some(request.seed)
+        };
         drops.iter().for_each(on_drop);
         let mut writer = Writer::new(outbox, ROLLED);
         writer.staleness(staleness_ms);
         writer.loot(&drops);
         writer.misses(pity.counts());
+        writer.seed(drawn);
         writer.finish();
         Ok(())
     }
@@ -115,6 +149,7 @@ fn context<'a>(
     contexts: &'a mut BTreeMap<On, Context>,
     version: &Arc<Version>,
     input: &Packed<'_>,
+    is_tolerant: bool,
 ) -> Result<&'a Context> {
     // A roll without a trigger never gets here. An evaluation without one fails on the invalid index.
     let on = input.on.unwrap_or(On::Trigger(u16::MAX));
@@ -122,7 +157,7 @@ fn context<'a>(
         Entry::Occupied(known) => known.into_mut(),
         Entry::Vacant(free) => free.insert(Context::new(version, on)?),
     };
-    context.load(input.context)?;
+    context.load(input.context)?.tolerate_omissions(is_tolerant);
     Ok(context)
 }
 
@@ -135,6 +170,7 @@ pub fn classify(error: &Error) -> (&'static str, Option<String>) {
         }
         Error::Value { .. } => ("bad-value", None),
         Error::Unset { .. } => ("missing-field", Some("set every field of the trigger".to_owned())),
+        Error::Omitted { .. } => ("missing-input", None),
         Error::Trap { .. } => ("fault", Some("report it to the author of this bundle".to_owned())),
         Error::Pity(_) => ("out-of-range", None),
         Error::Loot(_) => ("loot", None),
