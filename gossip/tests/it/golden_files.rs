@@ -311,6 +311,11 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     let sample = from_hex(include_str!("golden/directive-4-revision.hex"));
     assert_eq!(hex(&traced.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(traced));
+    let mut strict = staged.clone();
+    strict.lineage.strict = vec!["1.4.0".to_owned()];
+    let sample = from_hex(include_str!("golden/directive-4-strict.hex"));
+    assert_eq!(hex(&strict.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(strict));
     let mut measured = staged.clone();
     measured.rollout.as_mut().unwrap().limits.metric_gates =
         ["gold".into(), "crashes".into()].into();

@@ -31,6 +31,7 @@ const SPARES_FIRST: u16 = 20;
 const OPTIONAL_ON_STALL: u16 = 22;
 const REQUESTS_MIN: u16 = 24;
 const SLOWDOWN_MAX: u16 = 26;
+const STRICT: u16 = 28;
 
 /// The encoded fields, in ascending order of their tags.
 pub(super) type Fields = Vec<(u16, Bytes)>;
@@ -72,6 +73,7 @@ impl Extensions {
             field(OPTIONAL_ON_STALL, on_stall(true)),
             field(REQUESTS_MIN, self.limits.requests_min),
             field(SLOWDOWN_MAX, self.limits.slowdown_max),
+            field(STRICT, Some(&self.lineage.strict).filter(|all| !all.is_empty())),
         ]
         .into_iter()
         .flatten()
@@ -111,6 +113,7 @@ impl Extensions {
                 }
                 REQUESTS_MIN => found.limits.requests_min = Some(value(subject, bytes)?),
                 SLOWDOWN_MAX => found.limits.slowdown_max = Some(value(subject, bytes)?),
+                STRICT => found.lineage.strict = value(subject, bytes)?,
                 optional if optional.is_multiple_of(2) => {}
                 required => {
                     let reason = format!("it has field {required} of a later release; upgrade");

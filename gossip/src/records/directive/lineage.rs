@@ -12,7 +12,7 @@ use crate::records::head::BundleRef;
 /// Maximum rollback history. It exceeds Helm's revision history and the controllers' version retention.
 pub const LINE_MAX: usize = 24;
 
-/// The optional extension fields for rollbacks. A leader's directive inherits them from
+/// The optional extension fields about the channel's versions. A leader's directive inherits them from
 /// its plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
@@ -28,6 +28,8 @@ pub struct Lineage {
     /// The version that the leader has rolled back without a quarantine. Agents before 0.8 refuse such a rollback,
     /// so this is encoded as the first entry of the quarantine list, with a field that they skip.
     pub spared: Option<Box<Quarantined>>,
+    /// See [`Directive::strict_versions`].
+    pub strict: Vec<String>,
 }
 
 /// A rollback whose command has not reported success.
@@ -44,6 +46,13 @@ impl Directive {
     /// Returns the quarantine list as it is encoded: see [`Lineage::spared`].
     pub(super) fn encoded_quarantine(&self) -> Vec<Quarantined> {
         self.lineage.spared.as_deref().into_iter().chain(&self.quarantined).cloned().collect()
+    }
+
+    /// Returns the numbers of the channel's versions on which agents refuse an evaluation that omits an input, latest
+    /// first. A writer of release 0.11 drops the list, so agents then tolerate omissions, as that release does.
+    pub fn strict_versions(&self) -> Vec<String> {
+        let plan = self.plan.as_ref().and_then(|plan| Directive::decode(&plan.body).ok());
+        plan.map_or_else(|| self.lineage.strict.clone(), |plan| plan.lineage.strict)
     }
 
     /// Returns the rollback candidates that precede the target, latest first.

@@ -62,6 +62,8 @@ fn responses(count: usize) -> Responses {
         line: vec![version("1.4.1")],
         withdrawn: None,
         rollbacks: Vec::new(),
+        strict: Vec::new(),
+        new_is_strict: false,
         has_old_agents: false,
         reads_optional_on_stall: true,
         generation_floor: 0,

@@ -86,6 +86,13 @@ pub struct Channel {
     /// command reported success; it distinguishes a second rollback from a retry of the first.
     #[serde(default)]
     pub rollbacks: Vec<Rollback>,
+    /// The versions on which agents refuse an evaluation that omits an input, latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strict: Vec<String>,
+    /// Whether a version that is new to the channel joins `strict`. It does not while an agent of the channel runs
+    /// release 0.11, which reports no omissions, and whose clients would get the errors when it is upgraded.
+    #[serde(default)]
+    pub new_is_strict: bool,
     /// Always false. The API never removes a field.
     #[serde(default)]
     pub has_old_agents: bool,
@@ -120,6 +127,19 @@ impl Channel {
             versions.retain(|version| Some(version.digest) != self.digest);
         }
         versions
+    }
+
+    /// Returns whether agents refuse evaluations that omit an input on `version`, now or once it is released.
+    pub fn is_strict(&self, version: &BundleRef) -> bool {
+        self.strict.contains(&version.version)
+            || (self.new_is_strict && !self.remembers(&version.version))
+    }
+
+    /// Returns whether the record shows that a version is or was live.
+    pub fn remembers(&self, version: &str) -> bool {
+        let mut live = self.versions.iter().chain(&self.line).chain(&self.withdrawn);
+        live.any(|one| one.version == version)
+            || self.quarantined.iter().any(|one| one.version == version)
     }
 
     /// Returns the digests of the directives in `chain`, and of the plans and policies that they depend on.
@@ -209,6 +229,8 @@ impl Channel {
             line: rollback_history,
             withdrawn,
             rollbacks: Vec::new(),
+            strict: directive.as_ref().map(Directive::strict_versions).unwrap_or_default(),
+            new_is_strict: false,
             has_old_agents: false,
             reads_optional_on_stall: true,
             deleted: directive.is_some_and(|directive| directive.deleted),

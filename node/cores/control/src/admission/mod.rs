@@ -49,6 +49,8 @@ pub struct ChannelView {
     pub publishers: BTreeMap<String, [u8; 32]>,
     /// The metric gates that this node's settings define.
     pub metric_gates: Vec<String>,
+    /// See [`Channel::new_is_strict`].
+    pub new_is_strict: bool,
 }
 
 /// A signed directive, and the generation that its author saw.
@@ -125,6 +127,7 @@ impl ChannelView {
         let channel = Channel::of(&self.channel, self.record.as_ref())?;
         Ok(Channel {
             reads_optional_on_stall: true,
+            new_is_strict: self.new_is_strict,
             signed_by: self.signed_by(&channel.versions),
             revoked: self.revoked,
             generation_floor: self.floor,

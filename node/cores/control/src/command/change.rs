@@ -133,6 +133,7 @@ impl Change {
                 unreported: if is_release { Vec::new() } else { receipt::unreported(current) },
                 revision: self.revision.clone().filter(|text| is_release && !text.is_empty()),
                 spared: None,
+                strict: self.strict_versions(current),
             };
         }
         let is_extended =
@@ -141,6 +142,17 @@ impl Change {
         // The size limit must not block a change.
         while directive.encode().is_err() && drop_oldest(&mut directive) {}
         Ok(directive)
+    }
+
+    /// Returns the channel's next [`Directive::strict_versions`]. A rollback adds none, because it must always work.
+    fn strict_versions(&self, current: &Channel) -> Vec<String> {
+        let target = &self.target.version;
+        let is_strict = match self.writer {
+            ROLLBACK => current.strict.contains(target),
+            _ => current.is_strict(&self.target),
+        };
+        let earlier = current.strict.iter().filter(|one| *one != target && current.remembers(one));
+        is_strict.then_some(target).into_iter().chain(earlier).cloned().collect()
     }
 
     /// Checks a change other than a rollback against the channel's freeze.
@@ -187,11 +199,15 @@ impl Change {
     }
 }
 
-/// Drops the revision, the oldest unreported rollback, or else the oldest entry of a long line or of the
-/// quarantine. Returns whether there was one.
+/// Drops the revision, the oldest unreported rollback, or else the oldest entry of a long list of strict versions, of
+/// a long line or of the quarantine. Returns whether there was one.
 fn drop_oldest(directive: &mut Directive) -> bool {
     if directive.lineage.revision.take().is_some() || directive.lineage.unreported.pop().is_some() {
         return true;
+    }
+    // The first two are usually the target and the baseline.
+    if directive.lineage.strict.len() > 2 {
+        return directive.lineage.strict.pop().is_some();
     }
     // A bridge may not shorten the quarantine.
     let can_trim_quarantine = directive.delegation.is_none() && !directive.quarantined.is_empty();
@@ -227,6 +243,33 @@ mod tests {
             change(&mut history, target.parse().unwrap(), writer);
         }
         history.current()
+    }
+
+    #[test]
+    fn a_version_is_strict_only_if_its_first_release_met_no_older_agent() {
+        use cairn_gossip::rollout::RolloutAction;
+        let mut history = History::released(1);
+        let apply = |history: &mut History, change: Change, new_is_strict| {
+            let current = Channel { new_is_strict, ..history.current() };
+            let author = Author { actor: "ci".into(), reason: "job".into(), time_ms: 0 };
+            history.push(&change.directive(&current, &author, None).unwrap());
+            history.current().strict.join(" ")
+        };
+        let to = |number, writer| Change::to(version(number), writer);
+        assert_eq!(apply(&mut history, to(2, ROLLOUT), false), "");
+        assert_eq!(apply(&mut history, to(2, "cli unfreeze"), true), "");
+        assert_eq!(apply(&mut history, to(3, ROLLOUT), true), "3");
+        let staged = Change { rollout: Some(history.steps()), ..to(4, ROLLOUT) };
+        assert_eq!(apply(&mut history, staged, true), "4 3");
+        history.leader_step(RolloutAction::RollBack);
+        assert_eq!(history.current().strict, ["4", "3"]);
+        assert_eq!(apply(&mut history, to(2, ROLLBACK), true), "4 3");
+        assert_eq!(apply(&mut history, to(1, ROLLOUT), true), "4 3");
+        assert_eq!(apply(&mut history, to(9, ROLLBACK), true), "4 3");
+        assert_eq!(apply(&mut history, to(3, ROLLOUT), false), "3 4");
+        let after_many =
+            (10..60).map(|number| apply(&mut history, to(number, ROLLOUT), true)).last();
+        assert!(!after_many.unwrap().contains("20"), "forgotten versions leave the list");
     }
 
     #[test]

@@ -10,6 +10,7 @@ use cairn_merkle::Digest;
 use cairn_types::blocker::Blocker;
 use cairn_types::channels::{Channel, NO_MATCH_PLAYED, Progress, StepState, lacks_matches};
 use cairn_types::kills::KillStatus;
+use cairn_types::release::Release;
 use cairn_types::startup::Phase;
 use cairn_types::status::{ChannelStatus, Status};
 
@@ -250,6 +251,11 @@ impl Control {
                 .iter()
                 .filter_map(|one| Some((one.version.clone(), replica.head(&one.digest)?.key)));
             let is_revoked = replica.revoked(channel).is_some();
+            // A member that has just left may be restarting for its upgrade.
+            let new_is_strict = (self.fleet.priority_members())
+                .filter_map(|member| member.report.as_deref())
+                .filter(|report| report.may_serve(channel))
+                .all(|report| report.release() > Some(Release::PREVIOUS));
             ChannelView {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),
@@ -267,6 +273,7 @@ impl Control {
                 publishers: publishers.collect(),
                 metric_gates: self.profile.metric_gates.keys().cloned().collect(),
                 rollbacks: crate::records::receipt::rollbacks(replica, channel),
+                new_is_strict,
             }
         };
         channels.into_iter().map(view).collect()

@@ -23,11 +23,11 @@ use crate::stage::{StageError, Staged};
 impl LiveTable {
     /// Activates a staged version: first in the files that games read, then atomically in this process. If
     /// the files cannot be written, this process switches only if it has no live version yet or the disk is
-    /// full or hung.
+    /// full or hung. See [`Live::is_strict`].
     pub fn activate(
         &self,
         channel: &str,
-        record: &ActivationRecord,
+        (record, is_strict): (&ActivationRecord, bool),
         staged: &Staged,
         disabled: &KillState,
         dir: &Arc<StateDir>,
@@ -40,15 +40,21 @@ impl LiveTable {
         if result.as_ref().is_err_and(|error| !may_last(error)) && slot.load().is_some() {
             return Ok(result?);
         }
-        self.serve(channel, record, staged, &disabled.kills);
+        self.serve(channel, (record, is_strict), staged, &disabled.kills);
         Ok(result?)
     }
 
     /// Switches this process to a version. If it serves that already, its counts continue.
-    fn serve(&self, channel: &str, record: &ActivationRecord, staged: &Staged, kills: &Kills) {
+    fn serve(
+        &self,
+        channel: &str,
+        (record, is_strict): (&ActivationRecord, bool),
+        staged: &Staged,
+        kills: &Kills,
+    ) {
         let Some(slot) = self.slots.get(channel) else { return };
         let is_same = |live: &Arc<Live>| {
-            (&live.record, &live.kills) == (record, kills)
+            (&live.record, live.is_strict, &live.kills) == (record, is_strict, kills)
                 && Arc::ptr_eq(&live.loaded, &staged.loaded)
         };
         if slot.load().as_ref().is_some_and(is_same) {
@@ -64,6 +70,7 @@ impl LiveTable {
             latency: self.latency.clone(),
             metrics: Arc::new(metrics),
             kills: kills.clone(),
+            is_strict,
             loaded: staged.loaded.clone(),
             served: staged.loaded.version_under(kills),
             etags: Default::default(),
@@ -288,7 +295,7 @@ rule "cheer" {
         let digest = Digest::of(version.as_bytes());
         let loaded = Live::local(&built.manifest, &built.blobs, digest, true).unwrap().loaded;
         let record = ActivationRecord { generation, digest, version };
-        table.activate(CHANNEL, &record, &Staged { loaded }, &KillState::default(), dir)
+        table.activate(CHANNEL, (&record, true), &Staged { loaded }, &KillState::default(), dir)
     }
 
     #[test]

@@ -29,6 +29,7 @@ impl Live {
             latency: self.latency.clone(),
             metrics: self.metrics.clone(),
             kills: kills.clone(),
+            is_strict: self.is_strict,
             loaded: self.loaded.clone(),
             served: self.loaded.version_under(kills),
             etags: Default::default(),

@@ -77,6 +77,7 @@ impl Live {
             latency: Histogram::new([]),
             metrics: Arc::default(),
             kills: Kills::default(),
+            is_strict: true,
             served: loaded.version().clone(),
             loaded,
             traffic: None,

@@ -72,6 +72,7 @@ pub struct Live {
     latency: Histogram,
     metrics: Arc<GateMetrics>,
     kills: Kills,
+    is_strict: bool,
     loaded: Arc<Loaded>,
     /// The loaded version, without the overrides that `kills` disables.
     served: Arc<cairn_sdk::Version>,
@@ -95,6 +96,11 @@ impl Live {
 
     pub fn digest(&self) -> Digest {
         self.record.digest
+    }
+
+    /// Returns whether a game that omits an input gets an error. Otherwise the input is 0, as in release 0.11.
+    pub fn is_strict(&self) -> bool {
+        self.is_strict
     }
 
     /// Hash of the schema that generated code relies on. The first call is linear in the rule set's size.

@@ -157,7 +157,7 @@ pub(in crate::agent) fn launch(
         metrics.clone(),
         files,
     );
-    activator.serve_stored(&recovered.activations, &kills);
+    activator.serve_stored(&recovered.activations, &recovered.replica.channels, &kills);
     let mut tasks = JoinSet::new();
     for (listener, path, is_shared) in games.listen() {
         tasks.spawn(Socket { listener, path, is_shared }.serve(live.clone()));

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use cairn_control::records::kill::{Kills, Register};
 use cairn_core::{ActivationRecord, Agent, ChannelStatus, Input, StageFault};
-use cairn_gossip::Time;
+use cairn_gossip::{ChannelRecord, Directive, Time};
 use cairn_merkle::Digest;
 use cairn_runtime::live::{LiveTable, used_by_older_sdks};
 use cairn_runtime::stage::{StageError, Staged, Stager};
@@ -24,6 +24,12 @@ use crate::agent::config::AgentConfig;
 use crate::agent::interface::completion::Completion;
 use crate::agent::interface::effects::Effects;
 use crate::telemetry::{Metrics, set_remote_parent};
+
+/// Returns whether a channel's record lists a version among its [`Directive::strict_versions`].
+fn is_strict(channel: Option<&ChannelRecord>, record: &ActivationRecord) -> bool {
+    let newest = channel.and_then(|channel| Directive::decode(&channel.newest()?.body).ok());
+    newest.is_some_and(|directive| directive.strict_versions().contains(&record.version))
+}
 
 /// Stages and activates the versions of this node's channels.
 pub(crate) struct Activator {
@@ -74,6 +80,7 @@ impl Activator {
     pub(crate) fn serve_stored(
         &mut self,
         activations: &BTreeMap<String, Vec<ActivationRecord>>,
+        channels: &BTreeMap<String, ChannelRecord>,
         registers: &[Register],
     ) {
         let mut kills = Kills::default();
@@ -87,7 +94,8 @@ impl Activator {
                 staged.has_rule_in(rule, fragment)
             });
             self.games.restore_state(self.store.dir());
-            let _ = self.live.activate(channel, record, &staged, &disabled, self.store.dir());
+            let served = (record, is_strict(channels.get(channel), record));
+            let _ = self.live.activate(channel, served, &staged, &disabled, self.store.dir());
             let _ = self.games.share(channel);
             self.staged.insert(record.digest, staged);
         }
@@ -277,7 +285,8 @@ impl Activator {
             staged.has_rule_in(rule, fragment)
         });
         self.games.restore_state(self.store.dir());
-        let activated = self.live.activate(&channel, &record, &staged, &disabled, self.store.dir());
+        let served = (&record, is_strict(core.replica().channel(&channel), &record));
+        let activated = self.live.activate(&channel, served, &staged, &disabled, self.store.dir());
         // On a full disk, the version goes live despite the error.
         let live = self.live.load(&channel);
         if live
