@@ -251,8 +251,8 @@ impl Control {
                 .iter()
                 .filter_map(|one| Some((one.version.clone(), replica.head(&one.digest)?.key)));
             let is_revoked = replica.revoked(channel).is_some();
-            // A member that has just left may be restarting for its upgrade.
-            let new_is_strict = (self.fleet.priority_members())
+            // A member that is down may be restarting for its upgrade.
+            let new_is_strict = (self.fleet.all())
                 .filter_map(|member| member.report.as_deref())
                 .filter(|report| report.may_serve(channel))
                 .all(|report| report.release() > Some(Release::PREVIOUS));
