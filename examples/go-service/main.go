@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"math/rand"
 	"net"
 	"net/http"
 	"os/signal"
@@ -26,8 +25,6 @@ func main() {
 	listen := flag.String("listen", "127.0.0.1:8080", "the address of the HTTP API")
 	name := flag.String("name", "dragons", "the consumer's name, unique at its agent")
 	flag.Parse()
-	// Go 1.20 and later do this by themselves.
-	rand.Seed(time.Now().UnixNano())
 	if err := run(*channel, *listen, *name); err != nil {
 		log.Fatal(err)
 	}
@@ -85,7 +82,7 @@ func wave(rules *cairn.Rules, response http.ResponseWriter, request *http.Reques
 		return
 	}
 	var answer cairn.Answer
-	question := cairn.Question{On: "wave_start", Fields: map[string]any{"players": players}, Seed: rand.Uint64()}
+	question := cairn.Question{On: "wave_start", Fields: map[string]any{"players": players}}
 	if err = rules.EvalInto(request.Context(), &answer, question); err != nil {
 		http.Error(response, err.Error(), http.StatusUnprocessableEntity)
 		return
@@ -130,8 +127,8 @@ func (chests *chests) ServeHTTP(response http.ResponseWriter, request *http.Requ
 	chests.mutex.Lock()
 	defer chests.mutex.Unlock()
 	var answer cairn.Answer
-	question := cairn.Question{On: "chest_open", Fields: map[string]any{"level": level}, Seed: rand.Uint64(), Player: player}
-	if err = chests.rules.EvalInto(request.Context(), &answer, cairn.WithMisses(question, chests.misses[player])); err != nil {
+	question := cairn.Question{On: "chest_open", Fields: map[string]any{"level": level}, Player: player, Misses: chests.misses[player]}
+	if err = chests.rules.EvalInto(request.Context(), &answer, question); err != nil {
 		http.Error(response, err.Error(), http.StatusUnprocessableEntity)
 		return
 	}

@@ -12,6 +12,8 @@ type Answer struct {
 	Version *Version
 	// Err is the reason this context was rejected. If it is set, there are no results.
 	Err error
+	// Seed is the seed that was used. Pass it back, with the same time, to repeat the evaluation.
+	Seed uint64
 	// Fired are the names of the rules that fired.
 	Fired []string
 	// Off are the rules on the same trigger that a kill switch disables.
@@ -44,14 +46,6 @@ func (outcome Outcome) Raw() map[string]int64 {
 type Drop struct {
 	Item  string
 	Count uint32
-}
-
-// Rolled is the result of a roll.
-type Rolled struct {
-	Version *Version
-	Drops   []Drop
-	// Misses are the updated pity counters. Store them with the player in place of the previous ones.
-	Misses Misses
 }
 
 var errCut = errors.New("the agent's response is truncated")
@@ -140,16 +134,16 @@ func (body *body) misses(version *Version, misses Misses) Misses {
 	return misses
 }
 
-func decodeAnswers(reply reply, contexts []Context) ([]Answer, error) {
+func decodeAnswers(reply reply, asked batch) ([]Answer, error) {
 	if reply.kind != kindAnswers {
 		return nil, errCut
 	}
 	read := &body{rest: reply.body}
 	_ = read.uint32() // How old the newest word about the channel is.
-	answers := make([]Answer, len(contexts))
+	answers := make([]Answer, len(asked.valid))
 	for at := range answers {
 		one := &body{rest: read.take(int(read.uint32()))}
-		one.answer(&answers[at], reply.version, Misses{}.merge(missesOf(contexts[at])))
+		one.answer(&answers[at], reply.version, asked.seeds[at], Misses{}.merge(missesOf(asked.valid[at])))
 		if one.err != nil {
 			return nil, one.err
 		}
@@ -158,27 +152,28 @@ func decodeAnswers(reply reply, contexts []Context) ([]Answer, error) {
 }
 
 // decodeInto decodes the answer to one context, and returns its error.
-func decodeInto(answer *Answer, reply reply, misses Misses, items items) error {
+func decodeInto(answer *Answer, reply reply, seed uint64, misses Misses, items items) error {
 	if reply.err != nil {
 		return reply.err
 	}
 	read := body{rest: reply.body, items: items}
 	// Skips the staleness and the answer's length.
 	read.take(8)
-	if read.answer(answer, reply.version, misses); read.err != nil {
+	if read.answer(answer, reply.version, seed, misses); read.err != nil {
 		return read.err
 	}
 	return answer.Err
 }
 
 // answer overwrites answer, and reuses its slices.
-func (body *body) answer(answer *Answer, version *Version, misses Misses) {
+func (body *body) answer(answer *Answer, version *Version, seed uint64, misses Misses) {
 	answer.Version, answer.Err = version, nil
 	if body.uint16() != 0 {
 		problem := &Problem{}
 		body.err, answer.Err = json.Unmarshal(body.rest, problem), problem
 		return
 	}
+	answer.Seed = seed
 	answer.Fired = body.rules(answer.Fired, version)
 	answer.Off = body.rules(answer.Off, version)
 	answer.Outcomes = resize(answer.Outcomes, body.count(14))
@@ -222,17 +217,6 @@ func (body *body) outcome(outcome *Outcome, version *Version) {
 		outcome.Values[at] = version.value(slot, int64(binary.LittleEndian.Uint64(body.take(8))))
 	}
 	outcome.Drops = body.drops(outcome.Drops)
-}
-
-func decodeRolled(reply reply, context Context) (Rolled, error) {
-	if reply.kind != kindRolled {
-		return Rolled{}, errCut
-	}
-	read := &body{rest: reply.body}
-	_ = read.uint32()
-	rolled := Rolled{Version: reply.version, Drops: read.drops(nil)}
-	rolled.Misses = read.misses(reply.version, Misses{}.merge(missesOf(context)))
-	return rolled, read.err
 }
 
 // isOutdated says that a context does not have the fields of the version that was asked.

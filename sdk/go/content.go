@@ -14,6 +14,7 @@ func (version *Version) Text(name string) (string, bool) {
 	if choice := version.choose(name, "text"); choice != nil {
 		text, ok = choice.values[0].Text, true
 	}
+	version.names.params[name].set()
 	return text, version.reads.count(readParam, name, ok)
 }
 
@@ -24,6 +25,7 @@ func (version *Version) List(name string) ([]Value, bool) {
 	if choice := version.choose(name, "list"); choice != nil {
 		items, ok = choice.values, true
 	}
+	version.names.params[name].set()
 	return items, version.reads.count(readParam, name, ok)
 }
 
@@ -31,6 +33,9 @@ func (version *Version) List(name string) ([]Value, bool) {
 // excludes it.
 func (version *Version) Table(name string) (*Table, bool) {
 	table, ok := version.tables[name]
+	if ok {
+		table.mark.set()
+	}
 	return table, version.reads.count(readTable, name, ok)
 }
 

@@ -122,6 +122,9 @@ func (engine *engine) report(kind uint32, body []byte) {
 }
 
 func (engine *engine) reportCounts(counts requestCounts) {
+	for _, body := range engine.version.takeNames() {
+		engine.report(kindNames, body)
+	}
 	engine.report(kindProgress, counts.appendTo(engine.version.reads.take(appendUint32(nil, activityQuiet), engine.version.Version)))
 }
 

@@ -26,6 +26,7 @@ const (
 	kindProgress = 4
 	kindResolve  = 5
 	kindParam    = 8
+	kindNames    = 9
 	kindVersion  = 16
 	kindAnswers  = 17
 	kindRolled   = 18

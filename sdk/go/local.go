@@ -190,6 +190,9 @@ func (follower *follower) load(rules *Rules, earlier *engine) error {
 			session.Close()
 			return err
 		}
+		if earlier != nil {
+			next.version.keepNames(earlier.version)
+		}
 		follower.engines[identity] = next
 	}
 	next.users++
@@ -253,13 +256,13 @@ func (rules *Rules) evalLocally(answer *Answer, one Context) error {
 		return err
 	}
 	defer engine.put(worker)
-	request, err := pack(worker.request[:0], engine.version, 0, one)
+	request, seed, err := pack(worker.request[:0], engine.version, 0, one)
 	if err != nil {
 		engine.report(kindFailed, failures(1, triggerOf(one), err.Error()))
 		return err
 	}
 	worker.request = request
-	return decodeInto(answer, engine.ask(worker, kindEvaluate, request), missesOf(one), worker.items)
+	return decodeInto(answer, engine.ask(worker, kindEvaluate, request), seed, missesOf(one), worker.items)
 }
 
 func (rules *Rules) signalLocally(ok bool, reason string) error {

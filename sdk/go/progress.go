@@ -63,6 +63,9 @@ func (link *link) report(version *Version, activity uint32, counts requestCounts
 	// A periodic report after an orderly exit would turn it into a crash.
 	if !link.isFinished {
 		link.isFinished = activity == activityClosed
+		for _, body := range version.takeNames() {
+			link.write(context.Background(), kindNames, body)
+		}
 		link.write(context.Background(), kindProgress, counts.appendTo(version.reads.take(appendUint32(nil, activity), version.Version)))
 	}
 }

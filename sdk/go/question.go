@@ -1,13 +1,11 @@
 package cairn
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -17,22 +15,25 @@ type Context interface {
 	Bytes() []byte
 }
 
-// Question is a context specified by name, without generated code.
+// Question is a context specified by name, without generated code. A zero value omits its input. If a rule reads an
+// omitted player or counter, the evaluation fails with the Problem "missing-input".
 type Question struct {
 	// On is the trigger, or timer.NAME.
 	On string
 	// Fields must hold every field of the trigger: bool, integers, float64, string (also for decimals,
 	// enum values and durations such as "90s"), time.Duration, time.Time, or Raw.
 	Fields map[string]any
-	// Seed seeds the random draws: pass a new one each time. 0 warns once. Player identifies the player.
-	Seed, Player uint64
+	// Seed seeds the random draws; 0 means a fresh one. Pass an Answer's Seed to replay it.
+	Seed uint64
+	// Player is the player's id; see PlayerID.
+	Player uint64
 	// Now is the evaluation time; the zero value means the current time.
 	Now time.Time
-	// Rates are the hits in the windows of counters; 0 when left out.
+	// Rates are the hits in the windows of counters. Name each one that a rule reads, even if it is 0.
 	Rates map[string]uint64
 	// Active overrides whether timers are active; the others follow their schedules.
 	Active map[string]bool
-	// Misses are the player's current pity counters.
+	// Misses are the player's current pity counters; nil for a new player.
 	Misses Misses
 }
 
@@ -80,27 +81,9 @@ type missing struct {
 	misses Misses
 }
 
-// WithMisses attaches a player's pity counters to a context.
+// WithMisses attaches a player's pity counters to a context; nil for a new player. A generated context needs them if a
+// table with pity is rolled.
 func WithMisses(context Context, misses Misses) Context { return missing{context, misses} }
-
-// seedOnly is a context without a trigger.
-type seedOnly uint64
-
-func (seed seedOnly) Bytes() []byte {
-	bytes := make([]byte, headBytes)
-	binary.LittleEndian.PutUint32(bytes, layout)
-	binary.LittleEndian.PutUint64(bytes[16:], uint64(seed))
-	return bytes
-}
-
-// The bytes of a context, see docs/socket.md.
-const (
-	layout    = 1
-	headBytes = 64
-	setAt     = 32
-	setMax    = 192
-	knownAt   = 56
-)
 
 // What a context is for.
 const (
@@ -128,20 +111,24 @@ type batch struct {
 	version *Version
 	body    []byte
 	valid   []Context
+	// The seeds of the valid contexts.
+	seeds []uint64
 	// The errors of the other contexts by position, and the first of them.
 	errors map[int]error
 	err    error
 }
 
 func packBatch(version *Version, contexts []Context) batch {
-	packed := batch{version: version, valid: contexts}
+	packed := batch{version: version, valid: contexts, seeds: make([]uint64, 0, len(contexts))}
 	for at, context := range contexts {
-		body, err := pack(packed.body, version, at, context)
+		body, seed, err := pack(packed.body, version, at, context)
+		if err == nil {
+			packed.body, packed.seeds = body, append(packed.seeds, seed)
+		}
 		switch {
 		case err == nil && packed.err == nil:
-			packed.body = body
 		case err == nil:
-			packed.body, packed.valid = body, append(packed.valid, context)
+			packed.valid = append(packed.valid, context)
 		case packed.err == nil:
 			packed.valid, packed.errors, packed.err = contexts[:at:at], map[int]error{at: err}, err
 		default:
@@ -167,52 +154,47 @@ func (packed batch) merge(valid []Answer) []Answer {
 	return answers
 }
 
-// zeroSeed limits the warning about the seed 0 to one per process.
-var zeroSeed sync.Once
-
-// pack appends the context at a position, as a frame has it.
-func pack(to []byte, version *Version, at int, context Context) ([]byte, error) {
+// pack appends the context at a position, as a frame has it, and returns its seed.
+func pack(to []byte, version *Version, at int, context Context) ([]byte, uint64, error) {
 	about, misses := uint16(forTrigger), missesOf(context)
-	if known, ok := context.(missing); ok {
-		context = known.Context
+	wrapper, hasPity := context.(missing)
+	if hasPity {
+		if context = wrapper.Context; missesOf(context) != nil {
+			return nil, 0, fmt.Errorf("context %d has misses already: remove WithMisses", at)
+		}
 	}
 	var bytes []byte
 	switch known := context.(type) {
 	case Question:
 		var err error
 		if bytes, err = known.pack(version); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
-		if strings.HasPrefix(known.On, timerPrefix) {
+		if hasPity = true; strings.HasPrefix(known.On, timerPrefix) {
 			about = forTimer
 		}
 	case seedOnly:
 		about, bytes = forNothing, known.Bytes()
 	case nil:
-		return nil, fmt.Errorf("context %d is nil", at)
+		return nil, 0, fmt.Errorf("context %d is nil", at)
 	default:
 		if bytes = known.Bytes(); bytes == nil {
-			return nil, fmt.Errorf("a field of context %d is not set", at)
+			return nil, 0, fmt.Errorf("a field of context %d is not set", at)
 		}
 	}
 	count := misses.count()
 	if count > math.MaxUint16 {
-		return nil, fmt.Errorf("%d misses for one player, limit %d", count, math.MaxUint16)
-	}
-	if len(bytes) >= headBytes && binary.LittleEndian.Uint64(bytes[16:]) == 0 {
-		// Standard error may block.
-		zeroSeed.Do(func() {
-			go logLine("cairn: the seed is 0, so equal inputs always get the same draws and drops; set a random Seed\n")
-		})
+		return nil, 0, fmt.Errorf("%d misses for one player, limit %d", count, math.MaxUint16)
 	}
 	to = appendUint16(appendUint16(to, about), uint16(count))
 	to = append(appendUint32(to, uint32(len(bytes))), bytes...)
+	seed := encoded(to[len(to)-len(bytes):]).complete(hasPity)
 	for table, entries := range misses {
 		for entry, count := range entries {
 			to = appendText(appendText(appendUint32(to, count), table), entry)
 		}
 	}
-	return to, nil
+	return to, seed, nil
 }
 
 func missesOf(context Context) Misses {
@@ -233,7 +215,7 @@ func (question Question) pack(version *Version) ([]byte, error) {
 	var known trigger
 	index := -1
 	if timer := strings.TrimPrefix(question.On, timerPrefix); timer != question.On {
-		index = indexOf(about.Timers, timer)
+		index, known.Shape = indexOf(about.Timers, timer), timerShape(timer)
 	} else {
 		for at, one := range about.Triggers {
 			if one.Name == question.On {
@@ -246,19 +228,15 @@ func (question Question) pack(version *Version) ([]byte, error) {
 	}
 	counters := headBytes + 8*len(known.Fields)
 	timers := counters + 8*len(about.Counters)
-	bytes := make([]byte, timers+8*len(about.Timers))
-	put := func(at int, value int64) { binary.LittleEndian.PutUint64(bytes[at:], uint64(value)) }
-	binary.LittleEndian.PutUint32(bytes, layout)
-	binary.LittleEndian.PutUint32(bytes[4:], uint32(index))
-	now := question.Now
-	if now.IsZero() {
-		now = time.Now()
+	bytes := newEncoded(index, known.Shape, len(known.Fields), len(about.Counters), len(about.Timers))
+	if !question.Now.IsZero() {
+		bytes.supply(inputTime, nowAt, uint64(question.Now.UnixMilli()))
 	}
-	put(8, now.UnixMilli())
-	put(16, int64(question.Seed))
-	put(24, int64(question.Player))
-	if known.Shape != 0 {
-		put(knownAt, int64(uint64(len(about.Counters))|uint64(len(about.Timers))<<16|uint64(known.Shape)<<32))
+	if question.Seed != 0 {
+		bytes.supply(inputSeed, seedAt, question.Seed)
+	}
+	if question.Player != 0 {
+		bytes.supply(inputPlayer, playerAt, question.Player)
 	}
 	left := make(map[string]any, len(question.Fields))
 	for name, value := range question.Fields {
@@ -274,7 +252,7 @@ func (question Question) pack(version *Version) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("`%s` is %v: %w", field.Name, given, err)
 		}
-		put(headBytes+8*at, raw)
+		bytes.put(headBytes+8*at, uint64(raw))
 	}
 	for name := range left {
 		return nil, fmt.Errorf("`%s` has no field `%s`", question.On, name)
@@ -287,7 +265,7 @@ func (question Question) pack(version *Version) ([]byte, error) {
 		if count > math.MaxInt64 {
 			count = math.MaxInt64
 		}
-		put(counters+8*at, int64(count))
+		bytes.supply(inputFirstCounter+at, counters+8*at, count)
 	}
 	for name, active := range question.Active {
 		at := indexOf(about.Timers, name)
@@ -296,7 +274,7 @@ func (question Question) pack(version *Version) ([]byte, error) {
 		}
 		bytes[setAt+at/8] |= 1 << (at % 8)
 		if active {
-			put(timers+8*at, 1)
+			bytes.put(timers+8*at, 1)
 		}
 	}
 	return bytes, nil

@@ -234,7 +234,7 @@ func (rules *Rules) Eval(ctx context.Context, contexts ...Context) ([]Answer, er
 		} else if err != nil {
 			return nil, err
 		}
-		answers, err := decodeAnswers(reply, asked.valid)
+		answers, err := decodeAnswers(reply, asked)
 		if err != nil {
 			return nil, err
 		}
@@ -272,35 +272,6 @@ func (rules *Rules) evalRemotely(ctx context.Context, answer *Answer, one Contex
 		answer.Misses = given.merge(answer.Misses)
 	}
 	return answer.Err
-}
-
-// Roll is a request to roll a loot table outside any rule.
-type Roll struct {
-	// Table is the table's game id or its name in the rules.
-	Table string
-	Count uint32
-	Seed  uint64
-	// Misses are the player's current pity counters.
-	Misses Misses
-	// Context is used to evaluate conditional entries; without one they are excluded. If it is set,
-	// its seed and misses are used instead of Seed and Misses.
-	Context Context
-}
-
-// Roll rolls a loot table. It waits as Eval does.
-func (rules *Rules) Roll(ctx context.Context, roll Roll) (Rolled, error) {
-	one := roll.Context
-	if one == nil {
-		one = WithMisses(seedOnly(roll.Seed), roll.Misses)
-	}
-	reply, err := rules.ask(ctx, waitForAgent, func(version *Version) (uint32, []byte, error) {
-		body, err := pack(appendText(appendUint32(nil, roll.Count), roll.Table), version, 0, one)
-		return kindRoll, body, err
-	})
-	if err != nil {
-		return Rolled{}, err
-	}
-	return decodeRolled(reply, one)
 }
 
 // patience decides whether a call waits for an agent that is unreachable.
@@ -415,6 +386,7 @@ func (rules *Rules) set(link *link, version *Version) {
 	}
 	before := rules.version
 	rules.version = version
+	version.keepNames(before)
 	if before.Version != version.Version {
 		rules.alarm = nil
 	}

@@ -20,6 +20,7 @@ type Table struct {
 	Key int
 
 	reads  *reads
+	mark   *mark
 	fields []field
 	bytes  string
 	// The offset of each row in bytes.
@@ -44,6 +45,7 @@ type Column struct {
 func (table *Table) Column(name string) (int, bool) {
 	for at := range table.Columns {
 		if table.Columns[at].Name == name {
+			table.fields[at].mark.set()
 			return at, table.reads.count(readTable, name, true)
 		}
 	}
@@ -178,6 +180,8 @@ type field struct {
 
 	// Its position, the size of a raw value, its presence bit, and the position of the previous end offset.
 	at, width, bit, previous int
+
+	mark *mark
 }
 
 func (field *field) isText() bool { return field.Kind == Text || field.Kind == Symbol }

@@ -65,6 +65,7 @@ func (rules *Rules) param(ctx context.Context, patience patience, name string, p
 	if !version.reads.count(readParam, name, ok && len(reply.body) >= 8) {
 		return Value{}, "", noParam(version, name)
 	}
+	version.names.params[name].set()
 	raw := int64(binary.LittleEndian.Uint64(reply.body))
 	return version.value(slot, raw), string(reply.body[8:]), nil
 }
@@ -127,6 +128,7 @@ type choice struct {
 	Variant string `json:"variant"`
 	Items   []item `json:"items"`
 	values  []Value
+	mark    *mark
 }
 
 // convertChoices prepares the values, so that reads do not allocate.
@@ -134,7 +136,7 @@ func (version *Version) convertChoices() {
 	for name, param := range version.about.Values.Params {
 		param.Name = name
 		for _, choice := range param.Choices {
-			choice.values = convertItems(name, param.Kind, choice.Items)
+			choice.values, choice.mark = convertItems(name, param.Kind, choice.Items), version.names.params[name]
 			if param.Form == "one" {
 				choice.values[0] = version.value(param.slot, choice.values[0].Raw)
 			}

@@ -95,6 +95,7 @@ type Version struct {
 	about  about
 	params map[string]int
 	reads  *reads
+	names  *names
 	content
 }
 
@@ -117,6 +118,7 @@ type about struct {
 	Pity       [][2]string `json:"pity"`
 	Fragments  []fragment  `json:"fragments"`
 	Content    catalog     `json:"content"`
+	Names      bool        `json:"names"`
 }
 
 type slot struct {
@@ -127,7 +129,8 @@ type slot struct {
 
 type param struct {
 	slot
-	Raw int64 `json:"raw,string"`
+	Raw  int64 `json:"raw,string"`
+	mark *mark
 }
 
 type enum struct {
@@ -183,6 +186,7 @@ func decodeVersion(body []byte, parts parts) (*Version, error) {
 		about:      about,
 		params:     params,
 		reads:      counts,
+		names:      newNames(&about, content.tables),
 		content:    content,
 	}
 	version.convertChoices()
@@ -204,13 +208,15 @@ func (version *Version) Param(name string) (Value, bool) {
 
 func (version *Version) param(name string) (Value, bool) {
 	if choice := version.choose(name, "one"); choice != nil {
+		choice.mark.set()
 		return choice.values[0], true
 	}
 	at, ok := version.params[name]
 	if !ok {
 		return Value{}, false
 	}
-	param := version.about.Params[at]
+	param := &version.about.Params[at]
+	param.mark.set()
 	return version.value(param.slot, param.Raw), true
 }
 

@@ -1,5 +1,5 @@
 import { Problem, type Reply } from "./link.js";
-import { type Asked, type Misses, missesOf } from "./question.js";
+import { type Asked, type Misses, missesOf, type Packed } from "./question.js";
 import type { Value, Version } from "./version.js";
 
 /** An item dropped by a loot table. */
@@ -26,6 +26,8 @@ export interface Answer {
   readonly version: Version;
   /** The reason this context was rejected. If it is set, there are no results. */
   readonly error?: Problem;
+  /** The seed that was used. Pass it back, with the same time, to repeat the evaluation. */
+  readonly seed: bigint;
   /** Names of the rules that fired. */
   readonly fired: readonly string[];
   /** Rules on the same trigger that a kill switch disables. */
@@ -38,6 +40,8 @@ export interface Answer {
 /** The result of a roll. */
 export interface Rolled {
   readonly version: Version;
+  /** The seed that was used. Pass it back to repeat the roll. */
+  readonly seed: bigint;
   readonly drops: readonly Drop[];
   /** The updated pity counters. Store them with the player in place of the previous ones. */
   readonly misses: Misses;
@@ -141,22 +145,17 @@ function known<T>(value: T | undefined): T {
   return value;
 }
 
-/** `invalid` has the problems of the contexts that were not sent, by index. @internal */
-export function answers(
-  reply: Reply,
-  asked: readonly Asked[],
-  invalid: ReadonlyMap<number, Problem>,
-): Answer[] {
+/** `packed` has a problem for each context that was not sent. @internal */
+export function answers(reply: Reply, asked: readonly Asked[], packed: readonly (Packed | Problem)[]): Answer[] {
   const all = new Reader(reply.body, reply.version);
   all.uint32(); // How old the newest word about the channel is.
-  return asked.map((one, index) => {
+  return packed.map((one, index) => {
     const { version } = reply;
     const rejected = (error: Problem): Answer => {
-      return { version, error, fired: [], off: [], outcomes: [], misses: missesOf(one) };
+      return { version, error, seed: 0n, fired: [], off: [], outcomes: [], misses: missesOf(asked[index]) ?? {} };
     };
-    const problem = invalid.get(index);
-    if (problem !== undefined) {
-      return rejected(problem);
+    if (one instanceof Problem) {
+      return rejected(one);
     }
     const read = new Reader(all.take(all.uint32()), version);
     if (read.uint16() !== 0) {
@@ -164,13 +163,13 @@ export function answers(
     }
     const [fired, off] = [read.list(() => read.rule()), read.list(() => read.rule())];
     const outcomes = read.list(() => read.outcome());
-    return { version, fired, off, outcomes, misses: read.misses(missesOf(one)) };
+    return { version, seed: one.seed, fired, off, outcomes, misses: read.misses(one.misses) };
   });
 }
 
 /** @internal */
-export function rolled(reply: Reply, misses: Misses): Rolled {
+export function rolled(reply: Reply, { seed, misses }: Packed): Rolled {
   const read = new Reader(reply.body, reply.version);
   read.uint32();
-  return { version: reply.version, drops: read.drops(), misses: read.misses(misses) };
+  return { version: reply.version, seed, drops: read.drops(), misses: read.misses(misses) };
 }

@@ -29,8 +29,7 @@ export function playerId(player: bigint | number | string): bigint {
   if (text.length > TEXT_BYTES_MAX) {
     throw new RangeError(`the player has ${String(text.length)} bytes, limit ${String(TEXT_BYTES_MAX)}`);
   }
-  key ??= hash(IV, new TextEncoder().encode("cairn 2026 rule name v1"), DERIVE_KEY_CONTEXT);
-  const [low = 0, high = 0] = hash(key, text, DERIVE_KEY_MATERIAL);
+  const [low = 0, high = 0] = deriveKey("cairn 2026 rule name v1", text);
   return (BigInt(high) << 32n) | BigInt(low);
 }
 
@@ -44,7 +43,14 @@ const DERIVE_KEY_CONTEXT = 32;
 const DERIVE_KEY_MATERIAL = 64;
 const BLOCK_BYTES = 64;
 
-let key: Uint32Array | undefined;
+const keys = new Map<string, Uint32Array>();
+
+/** Derives a key from 1 to 1,024 bytes. @internal */
+export function deriveKey(domain: string, material: Uint8Array): Uint32Array {
+  const key = keys.get(domain) ?? hash(IV, new TextEncoder().encode(domain), DERIVE_KEY_CONTEXT);
+  keys.set(domain, key);
+  return hash(key, material, DERIVE_KEY_MATERIAL);
+}
 
 /** Hashes a single chunk that is not empty. */
 function hash(initial: Uint32Array, input: Uint8Array, mode: number): Uint32Array {

@@ -1,3 +1,4 @@
+import { Names } from "./names.js";
 import { named } from "./question.js";
 
 /** The game's activities; see docs/socket.md. @internal */
@@ -8,9 +9,26 @@ export const Read = { param: 0, table: 1, file: 2 } as const;
 
 /** Counts one version's lookups by name, for the error gate. @internal */
 export class Reads {
+  readonly names = new Names();
   /** The successful and the failed ones of each kind. */
   readonly #counts = new Uint32Array(6);
   #missing: string | undefined;
+
+  /** Counts a lookup of a parameter, whose name may be `typed`, and returns its result. */
+  param<T>(name: string, found: T | undefined, typed = name): T | undefined {
+    if (found !== undefined) {
+      this.names.params.add(name);
+    }
+    return this.count(Read.param, typed, found);
+  }
+
+  /** Counts a lookup of a table or a column, which belongs to a `group` of names, and returns its result. */
+  table<T>(group: Set<string>, name: string, found: T | undefined): T | undefined {
+    if (found !== undefined) {
+      group.add(name);
+    }
+    return this.count(Read.table, name, found);
+  }
 
   /** Counts a lookup, and returns its result. */
   count<T>(kind: number, name: string, found: T | undefined): T | undefined {

@@ -1,3 +1,4 @@
+import { Encoded, FIRST_COUNTER_BIT, HEAD_BYTES, PLAYER, SEED, TIME, timerShape } from "./inputs.js";
 import { playerId } from "./player.js";
 import type { Slot, Version } from "./version.js";
 
@@ -16,40 +17,65 @@ export type Misses = Readonly<Record<string, Readonly<Record<string, number>>>>;
  */
 export type Plain = boolean | number | bigint | string | Date;
 
-/** A context specified by name, without generated code. */
+/**
+ * A context specified by name, without generated code. If a rule reads a player, a counter or pity that it omits, the
+ * evaluation fails with the problem `missing-input`.
+ */
 export interface Question {
   /** The trigger, or `timer.NAME`. */
   readonly on: string;
   /** Every field of the trigger. */
   readonly fields?: Readonly<Record<string, Plain>>;
-  /** The seed of the random draws: 64 bits. Omitting it means 0, and warns once per process. */
-  readonly seed?: bigint | number;
-  /** The player: a 64-bit id, 0 by default, a UUID or other text. */
-  readonly player?: bigint | number | string;
+  /** The seed of the random draws: 64 bits. Defaults to a fresh one. Pass an answer's `seed` to replay it. */
+  readonly seed?: bigint | number | undefined;
+  /** The player: a 64-bit id, a UUID or other text. */
+  readonly player?: bigint | number | string | undefined;
   /** Milliseconds since 1970; defaults to the current time. */
-  readonly nowMs?: bigint | number;
-  /** Hits in the windows of counters; 0 when left out. */
+  readonly nowMs?: bigint | number | undefined;
+  /** Hits in the windows of counters. Name each one that a rule reads, even if it is 0. */
   readonly rates?: Readonly<Record<string, bigint | number>>;
   /** Overrides whether timers are active; the others follow their schedules. */
   readonly active?: Readonly<Record<string, boolean>>;
-  /** The player's current pity counters. */
-  readonly misses?: Misses;
+  /** The player's current pity counters; `{}` for a new player. */
+  readonly misses?: Misses | undefined;
 }
 
 /** The input of an evaluation: a generated context, with or without pity counters, or a
  * `Question`. */
 export type Asked = Context | { readonly context: Context; readonly misses: Misses } | Question;
 
-/** @internal */
-export function missesOf(asked: Asked | undefined): Misses {
-  return asked && typeof asked === "object" && "misses" in asked ? (asked.misses ?? {}) : {};
+/** A request to roll a loot table outside any rule. */
+export interface Roll {
+  /** The table's game id or its name in the rules. */
+  readonly table: string;
+  /** The number of rolls; defaults to 1. */
+  readonly count?: number;
+  /**
+   * Decides conditional entries, so a table that has any needs one. It holds all inputs of the roll, including the
+   * seed, the misses and the counters.
+   */
+  readonly context?: Asked | undefined;
+  /** As in a `Question`, for a roll without a `context`. Beside one, it is an error. */
+  readonly seed?: bigint | number | undefined;
+  /** As in a `Question`, for a roll without a `context`. Beside one, it is an error. */
+  readonly misses?: Misses | undefined;
+}
+
+/** One encoded context, and the inputs that its result needs. @internal */
+export interface Packed {
+  readonly parts: Uint8Array[];
+  readonly seed: bigint;
+  readonly misses: Misses;
+}
+
+/** Returns `undefined` if pity is omitted. @internal */
+export function missesOf(asked: Asked | undefined): Misses | undefined {
+  return asked && typeof asked === "object" && "misses" in asked ? (asked.misses ?? undefined) : undefined;
 }
 
 // The bytes of a context, see docs/socket.md.
-const HEAD_BYTES = 64;
 const SET_AT = 32;
 const SET_MAX = 192;
-const KNOWN_AT = 56;
 const TIMER = "timer.";
 
 const FOR_TRIGGER = 0;
@@ -57,21 +83,6 @@ const FOR_TIMER = 1;
 const FOR_NOTHING = 2;
 
 const texts = new TextEncoder();
-
-let hasWarned = false;
-
-/** Returns 0. The first call warns. @internal */
-export function defaultSeed(): number {
-  if (!hasWarned) {
-    hasWarned = true;
-    process.emitWarning(
-      "no seed was given, so equal inputs always get the same draws and drops; " +
-        "pass a random seed, or seed: 0 if that is intended",
-      { code: "CAIRN_NO_SEED" },
-    );
-  }
-  return 0;
-}
 
 /** A name with its length before it. @internal */
 export function named(name: string): Uint8Array[] {
@@ -81,22 +92,13 @@ export function named(name: string): Uint8Array[] {
   return [length, text];
 }
 
-/** A context without a trigger. @internal */
-export function seedOnly(seed: bigint): Uint8Array {
-  const bytes = new Uint8Array(HEAD_BYTES);
-  const view = new DataView(bytes.buffer);
-  view.setUint32(0, 1, true);
-  view.setBigUint64(16, seed, true);
-  return bytes;
-}
-
 /** The trigger of a question. Empty for any other input, including an invalid one. @internal */
 export function triggerOf(asked: unknown): string {
   return asked && typeof asked === "object" && "on" in asked && typeof asked.on === "string" ? asked.on : "";
 }
 
 /** One context as a frame has it. @internal */
-export function pack(asked: Asked, version: Version): Uint8Array[] {
+export function pack(asked: Asked, version: Version): Packed {
   const misses = missesOf(asked);
   if ("on" in asked) {
     return item(asked.on.startsWith(TIMER) ? FOR_TIMER : FOR_TRIGGER, lay(asked, version), misses);
@@ -105,16 +107,28 @@ export function pack(asked: Asked, version: Version): Uint8Array[] {
   if (bytes === undefined) {
     throw new TypeError("a field of the context is not set");
   }
-  return item(FOR_TRIGGER, bytes, misses);
+  return item(FOR_TRIGGER, new Encoded(Buffer.from(bytes)), misses);
 }
 
-/** A roll that asks no condition. @internal */
-export function packSeed(seed: bigint, misses: Misses): Uint8Array[] {
-  return item(FOR_NOTHING, seedOnly(seed), misses);
+/** Encodes the context of a roll. @internal */
+export function packRoll({ context, seed, misses }: Roll, version: Version): Packed {
+  if (context === undefined) {
+    const encoded = Encoded.empty();
+    encoded.supply(SEED, seed);
+    return item(FOR_NOTHING, encoded, misses ?? undefined);
+  }
+  if ((seed ?? misses ?? undefined) !== undefined) {
+    throw new TypeError(
+      "a roll with a `context` takes its seed and misses from it: write `context: { on, fields, seed, misses }`, " +
+        "or `context: { context: generated.seed(seed), misses }`",
+    );
+  }
+  return pack(context, version);
 }
 
-function item(about: number, context: Uint8Array, misses: Misses): Uint8Array[] {
-  const all = Object.entries(misses).flatMap(([table, entries]) =>
+function item(about: number, encoded: Encoded, misses: Misses | undefined): Packed {
+  const [context, seed] = [encoded.bytes, encoded.complete(misses !== undefined)];
+  const all = Object.entries(misses ?? {}).flatMap(([table, entries]) =>
     Object.entries(entries).map(([entry, count]) => [table, entry, count] as const),
   );
   const head = new Uint8Array(8);
@@ -127,10 +141,10 @@ function item(about: number, context: Uint8Array, misses: Misses): Uint8Array[] 
     new DataView(number.buffer).setUint32(0, count, true);
     return [number, ...named(table), ...named(entry)];
   });
-  return [head, context, ...counts];
+  return { parts: [head, context, ...counts], seed, misses: misses ?? {} };
 }
 
-function lay(question: Question, version: Version): Uint8Array {
+function lay(question: Question, version: Version): Encoded {
   const { about } = version;
   const timer = question.on.startsWith(TIMER) ? question.on.slice(TIMER.length) : undefined;
   const index =
@@ -144,21 +158,17 @@ function lay(question: Question, version: Version): Uint8Array {
   const fields = trigger?.fields ?? [];
   const counters = HEAD_BYTES + 8 * fields.length;
   const timers = counters + 8 * about.counters.length;
-  const bytes = new Uint8Array(timers + 8 * about.timers.length);
-  const view = new DataView(bytes.buffer);
-  const put = (at: number, value: bigint): void => {
-    view.setBigInt64(at, BigInt.asIntN(64, value), true);
-  };
-  view.setUint32(0, 1, true);
-  view.setUint32(4, index, true);
-  put(8, BigInt(question.nowMs ?? Date.now()));
-  put(16, BigInt(question.seed ?? defaultSeed()));
-  put(24, playerId(question.player ?? 0));
-  if (trigger !== undefined) {
-    view.setUint16(KNOWN_AT, about.counters.length, true);
-    view.setUint16(KNOWN_AT + 2, about.timers.length, true);
-    view.setUint32(KNOWN_AT + 4, trigger.shape, true);
-  }
+  const encoded = Encoded.empty({
+    index,
+    shape: trigger?.shape ?? timerShape(timer ?? ""),
+    fields: fields.length,
+    counters: about.counters.length,
+    timers: about.timers.length,
+  });
+  const player = question.player ?? undefined;
+  encoded.supply(TIME, question.nowMs);
+  encoded.supply(SEED, question.seed);
+  encoded.supply(PLAYER, player === undefined ? undefined : playerId(player));
   const given = new Map(Object.entries(question.fields ?? {}));
   fields.forEach((field, at) => {
     const value = given.get(field.name);
@@ -166,7 +176,7 @@ function lay(question: Question, version: Version): Uint8Array {
       throw new TypeError(`the field \`${field.name}\` of \`${question.on}\` is missing`);
     }
     given.delete(field.name);
-    put(HEAD_BYTES + 8 * at, rawOf(version, field, value));
+    encoded.put(HEAD_BYTES + 8 * at, rawOf(version, field, value));
   });
   for (const name of given.keys()) {
     throw new RangeError(`\`${question.on}\` has no field \`${name}\``);
@@ -179,15 +189,16 @@ function lay(question: Question, version: Version): Uint8Array {
     return at;
   };
   for (const [name, count] of Object.entries(question.rates ?? {})) {
-    put(counters + 8 * place(about.counters, name, "counter"), BigInt(count));
+    const at = place(about.counters, name, "counter");
+    encoded.supply([FIRST_COUNTER_BIT + at, counters + 8 * at], count);
   }
   for (const [name, active] of Object.entries(question.active ?? {})) {
     const at = place(about.timers.slice(0, SET_MAX), name, "timer that can be set");
     const byte = SET_AT + (at >> 3);
-    view.setUint8(byte, view.getUint8(byte) | (1 << (at & 7)));
-    put(timers + 8 * at, active ? 1n : 0n);
+    encoded.bytes.writeUInt8(encoded.bytes.readUInt8(byte) | (1 << (at & 7)), byte);
+    encoded.put(timers + 8 * at, active ? 1n : 0n);
   }
-  return bytes;
+  return encoded;
 }
 
 const UNITS: Readonly<Record<string, bigint>> = {

@@ -6,16 +6,7 @@ import { Broken, isTransient, Link, post, Problem, type Reply } from "./link.js"
 import { HttpRequests, type Middleware, type MiddlewareOptions } from "./middleware.js";
 import { Activity, atExit, ending, settleSoon } from "./progress.js";
 import { playerId } from "./player.js";
-import {
-  type Asked,
-  defaultSeed,
-  type Misses,
-  missesOf,
-  named,
-  pack,
-  packSeed,
-  triggerOf,
-} from "./question.js";
+import { type Asked, named, pack, type Packed, packRoll, type Roll, triggerOf } from "./question.js";
 import { Requests, type RequestScope, type ServiceOptions } from "./requests.js";
 import type { Values } from "./values.js";
 import type { Value, Version } from "./version.js";
@@ -25,6 +16,7 @@ const EVALUATE = 1;
 const ROLL = 2;
 const PROGRESS = 4;
 const RESOLVE = 5;
+const NAMES = 9;
 /** Keeps a request below the size at which the agent closes the connection. */
 const PLAYER_BYTES_MAX = 1 << 16;
 const PROGRESS_PERIOD_MS = 500;
@@ -65,23 +57,6 @@ export interface Options {
   readonly waitMs?: number | undefined;
   /** Cancels `open`, which rejects with the signal's reason. It has no effect on open rules. */
   readonly signal?: AbortSignal | undefined;
-}
-
-/** A request to roll a loot table outside any rule. */
-export interface Roll {
-  /** The table's game id or its name in the rules. */
-  readonly table: string;
-  /** The number of rolls; defaults to 1. */
-  readonly count?: number;
-  /** Omitting it without a `context` means 0, and warns once per process. */
-  readonly seed?: bigint | number;
-  /** The player's current pity counters. */
-  readonly misses?: Misses;
-  /**
-   * Used to evaluate conditional entries; without it they are excluded. If it is set, its seed and misses are
-   * used.
-   */
-  readonly context?: Asked;
 }
 
 /** The result of `Rules.flag`. */
@@ -197,6 +172,9 @@ export class Rules {
   #report(): void {
     const version = this.#current();
     const [activity, counts] = this.#requests.take(this.#activity);
+    if (version.about.names === true) {
+      version.reads.names.take().forEach((body) => this.#link?.send(NAMES, body));
+    }
     this.#link?.send(PROGRESS, [...version.reads.take(activity, version.version), ...counts]);
     if (this.#activity === Activity.active) {
       this.#activity = Activity.quiet;
@@ -232,14 +210,17 @@ export class Rules {
   async eval(...asked: readonly Asked[]): Promise<Answer[]> {
     for (;;) {
       const laidFor = this.version;
-      const { parts, invalid } = packBatch(asked, laidFor);
+      const packed = asked.map((one) => packOrRefuse(one, laidFor));
+      const parts = packed.flatMap((one) => (one instanceof Problem ? [] : one.parts));
       const reply = await this.#ask(EVALUATE, () => parts);
-      const all = answers(reply, asked, invalid);
+      const all = answers(reply, asked, packed);
       // Another version with other fields came in between: names are laid out anew.
       if (reply.version === laidFor || !all.some(({ error }) => error?.code === "bad-context")) {
-        for (const [index, problem] of invalid) {
-          this.#reportInvalid(triggerOf(asked[index]), problem, laidFor);
-        }
+        packed.forEach((one, index) => {
+          if (one instanceof Problem) {
+            this.#reportInvalid(triggerOf(asked[index]), one, laidFor);
+          }
+        });
         return all;
       }
     }
@@ -277,17 +258,14 @@ export class Rules {
 
   /** Rolls a loot table. */
   async roll(roll: Roll): Promise<Rolled> {
-    const misses = roll.context === undefined ? (roll.misses ?? {}) : missesOf(roll.context);
+    let packed!: Packed;
     const reply = await this.#ask(ROLL, () => {
       const count = new Uint8Array(4);
       new DataView(count.buffer).setUint32(0, roll.count ?? 1, true);
-      const context =
-        roll.context === undefined
-          ? packSeed(BigInt(roll.seed ?? defaultSeed()), misses)
-          : pack(roll.context, this.version);
-      return [count, ...named(roll.table), ...context];
+      packed = packRoll(roll, this.version);
+      return [count, ...named(roll.table), ...packed.parts];
     });
-    return rolled(reply, misses);
+    return rolled(reply, packed);
   }
 
   /**
@@ -353,6 +331,8 @@ export class Rules {
       this.#version = version;
       if (before?.about.digest !== version.about.digest) {
         this.#alarm = undefined;
+      } else {
+        version.reads.names.keep(before.reads.names);
       }
       if (before?.isSame(version) === false) {
         this.#listeners.forEach((listener) => {
@@ -495,19 +475,13 @@ function resolved({ version, body }: Reply): Version {
   return version.with(JSON.parse(new TextDecoder().decode(body)) as Values);
 }
 
-/** Encodes the valid contexts, and returns the problems of the others by index. */
-function packBatch(asked: readonly Asked[], version: Version) {
-  const invalid = new Map<number, Problem>();
-  const parts = asked.flatMap((one, index) => {
-    try {
-      return pack(one, version);
-    } catch (error) {
-      const detail = error instanceof Error ? error.message : String(error);
-      invalid.set(index, new Problem({ code: "bad-context", detail }));
-      return [];
-    }
-  });
-  return { parts, invalid };
+/** Encodes a context, or returns the reason why that is impossible. */
+function packOrRefuse(asked: Asked, version: Version): Packed | Problem {
+  try {
+    return pack(asked, version);
+  } catch (error) {
+    return new Problem({ code: "bad-context", detail: error instanceof Error ? error.message : String(error) });
+  }
 }
 
 /** The same promise, for as long as there is time. */

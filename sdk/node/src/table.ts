@@ -1,4 +1,4 @@
-import { Read, Reads } from "./progress.js";
+import { Reads } from "./progress.js";
 import type { Kind } from "./version.js";
 
 /** The size of an end offset, and of the length before each text in a list. */
@@ -91,6 +91,7 @@ export class Table implements Iterable<Row> {
   /** Counts lookups of columns towards the latest version that has this table. @internal */
   countIn(reads: Reads): void {
     this.#rows.reads = reads;
+    this.#rows.names = reads.names.group(`table.${this.name}.`);
   }
 
   /**
@@ -177,6 +178,8 @@ class Rows {
   readonly indexes = new Map<string, number>();
   /** @internal */
   reads = new Reads();
+  /** The columns that have been looked up. */
+  names = new Set<string>();
   /** The length of a row's presence bits and fields. */
   readonly #fixed: number;
   /** The position of a row's last end offset. */
@@ -201,7 +204,7 @@ class Rows {
   }
 
   index(name: string): number | undefined {
-    return this.reads.count(Read.table, name, this.indexes.get(name));
+    return this.reads.table(this.names, name, this.indexes.get(name));
   }
 
   /** The offset of the row after this one. */

@@ -37,6 +37,8 @@ export interface About {
   readonly content?: Catalog;
   /** @internal */
   readonly values?: Values;
+  /** @internal */
+  readonly names?: boolean;
   readonly params: readonly (Slot & { readonly raw: string })[];
   readonly enums: readonly { readonly values: readonly string[] }[];
   readonly symbols: readonly string[];
@@ -162,29 +164,29 @@ export class Version {
 
   /** A parameter's value in the game's zone and shard. For text and lists, see `text` and `list`. */
   param(name: string): Value | undefined {
-    return this.reads.count(Read.param, name, this.#choose(name)?.one ?? this.#params.get(name));
+    return this.reads.param(name, this.#choose(name)?.one ?? this.#params.get(name));
   }
 
   /** The value of a text parameter in the game's zone and shard. */
   text(name: string): string | undefined {
-    return this.reads.count(Read.param, name, this.#choose(name)?.text ?? this.#content.texts.get(name));
+    return this.reads.param(name, this.#choose(name)?.text ?? this.#content.texts.get(name));
   }
 
   /** A parameter's value or text. One of another JavaScript type is a failed read. @internal */
   typed(name: string, type: string): Value["value"] | undefined {
     const choice = this.#choose(name);
     const value = (choice?.one ?? this.#params.get(name))?.value ?? choice?.text ?? this.#content.texts.get(name);
-    return this.reads.count(Read.param, name, typeof value === type ? value : undefined);
+    return this.reads.param(name, typeof value === type ? value : undefined);
   }
 
   /** The items of a list parameter in the game's zone and shard. */
   list(name: string): readonly Cell[] | undefined {
-    return this.reads.count(Read.param, name, this.#choose(name)?.list ?? this.#content.lists.get(name));
+    return this.reads.param(name, this.#choose(name)?.list ?? this.#content.lists.get(name));
   }
 
   /** A data table; `undefined` if this version has none of that name, or the `content` option excludes it. */
   table(name: string): Table | undefined {
-    return this.reads.count(Read.table, name, this.#content.tables.get(name));
+    return this.reads.table(this.reads.names.tables, name, this.#content.tables.get(name));
   }
 
   /** The names of the data tables, in ascending order. */
@@ -223,7 +225,7 @@ export class Version {
       const [name = "", kind, values] = typed.split(":");
       const value = this.#choose(name)?.one ?? this.#params.get(name);
       const fits = value !== undefined && (kind === undefined || hasType(value, kind, values));
-      return this.reads.count(Read.param, typed, fits ? value.raw : undefined);
+      return this.reads.param(name, fits ? value.raw : undefined, typed);
     };
   }
 

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -84,9 +85,18 @@ func missed(misses cairn.Misses) string {
 	return " ; pity" + all
 }
 
+var needs = regexp.MustCompile("needs (?:the counter )?`([^`]+)`")
+
+func refusal(err error) string {
+	if problem, ok := err.(*cairn.Problem); ok && problem.Code == "missing-input" {
+		return "omitted " + needs.FindStringSubmatch(problem.Detail)[1]
+	}
+	return "refused"
+}
+
 func decided(answer cairn.Answer) string {
 	if answer.Err != nil {
-		return "refused"
+		return refusal(answer.Err)
 	}
 	all := "fired=" + strings.Join(answer.Fired, ",")
 	if len(answer.Off) > 0 {
@@ -127,27 +137,53 @@ func (words words) unsigned(name string) uint64 {
 	return number
 }
 
-// boss is a generated context; nil when a value does not fit its setter.
-func boss(words words) cairn.Context {
-	kill := cases.NewBossKillContext()
-	kill.Seed(words.unsigned("seed"))
-	kill.Player(words.unsigned("player"))
-	err := kill.NowMs(words.number("now"))
-	set := func(name string, set func(int64) error) {
-		if _, ok := words[name]; ok && err == nil {
-			err = set(words.number(name))
+func (words words) has(name string) bool { return words[name] != "" }
+
+// generatedContext has the setters that all triggers share.
+type generatedContext interface {
+	cairn.Context
+	Seed(uint64)
+	Player(uint64)
+	NowMs(int64) error
+	RateLogins(uint64)
+	RatePresents(uint64)
+	ActiveNightHunt(bool)
+	ActiveTide(bool)
+	ActiveBell(bool)
+}
+
+var generatedContexts = map[string]func() generatedContext{
+	"boss_kill": func() generatedContext { return cases.NewBossKillContext() },
+	"login":     func() generatedContext { return cases.NewLoginContext() },
+	"redeem":    func() generatedContext { return cases.NewRedeemContext() },
+}
+
+// generated returns nil if a value does not fit its setter.
+func generated(on string, words words) cairn.Context {
+	one := generatedContexts[on]()
+	for name, set := range map[string]func(uint64){"seed": one.Seed, "player": one.Player, "rate.logins": one.RateLogins, "rate.presents": one.RatePresents} {
+		if words.has(name) {
+			set(words.unsigned(name))
 		}
 	}
-	set("level", kill.SetLevel)
-	set("zone", func(raw int64) error { return kill.SetZone(cases.Zone(raw)) })
-	set("first", func(raw int64) error { return kill.SetFirst(raw == 1) })
-	set("took", kill.SetTook)
-	set("share", kill.SetShare)
-	set("born", kill.SetBorn)
-	if err != nil || kill.Bytes() == nil {
-		return nil
+	for name, set := range map[string]func(bool){"active.night_hunt": one.ActiveNightHunt, "active.tide": one.ActiveTide, "active.bell": one.ActiveBell} {
+		if words.has(name) {
+			set(words[name] == "1")
+		}
 	}
-	return kill
+	checked := map[string]func(int64) error{}
+	if kill, ok := one.(*cases.BossKillContext); ok {
+		checked = map[string]func(int64) error{"level": kill.SetLevel, "took": kill.SetTook, "share": kill.SetShare, "born": kill.SetBorn}
+		checked["zone"] = func(raw int64) error { return kill.SetZone(cases.Zone(raw)) }
+		checked["first"] = func(raw int64) error { return kill.SetFirst(raw == 1) }
+	}
+	checked["now"] = one.NowMs
+	for name, set := range checked {
+		if words.has(name) && set(words.number(name)) != nil {
+			return nil
+		}
+	}
+	return one
 }
 
 func question(on string, words words, misses cairn.Misses) cairn.Question {
@@ -156,10 +192,12 @@ func question(on string, words words, misses cairn.Misses) cairn.Question {
 		Fields: map[string]any{},
 		Seed:   words.unsigned("seed"),
 		Player: words.unsigned("player"),
-		Now:    time.UnixMilli(words.number("now")),
 		Rates:  map[string]uint64{},
 		Active: map[string]bool{},
 		Misses: misses,
+	}
+	if words.has("now") {
+		asked.Now = time.UnixMilli(words.number("now"))
 	}
 	for name, raw := range words {
 		kind, rest, ok := strings.Cut(name, ".")
@@ -168,11 +206,71 @@ func question(on string, words words, misses cairn.Misses) cairn.Question {
 			asked.Rates[rest] = words.unsigned(name)
 		case ok && kind == "active":
 			asked.Active[rest] = raw == "1"
-		case name != "now" && name != "seed" && name != "player" && name != "count" && name != "on":
+		case name != "now" && name != "seed" && name != "player" && name != "count" && name != "on" && name != "pity":
 			asked.Fields[name] = cairn.Raw(words.number(name))
 		}
 	}
 	return asked
+}
+
+// draw evaluates or rolls by name and through generated code, as far as each can express the ask. Both must agree.
+func draw(ctx context.Context, rules *cairn.Rules, kind, what string, words words, misses cairn.Misses) string {
+	on, omitsPity := what, words["pity"] == "omitted"
+	if kind == "roll" {
+		on = words["on"]
+	}
+	once := func(isGenerated bool) (string, uint64) {
+		var asked cairn.Context = question(on, words, misses)
+		if isGenerated {
+			if asked = generated(on, words); asked == nil {
+				return "refused", 0
+			} else if !omitsPity {
+				asked = cairn.WithMisses(asked, misses)
+			}
+		}
+		if kind == "eval" {
+			answers, err := rules.Eval(ctx, asked)
+			if err != nil {
+				return refusal(err), 0
+			}
+			return decided(answers[0]), answers[0].Seed
+		}
+		roll := cairn.Roll{Table: what, Count: uint32(words.number("count")), Context: asked}
+		if on == "" {
+			roll.Context, roll.Seed, roll.Misses = nil, words.unsigned("seed"), misses
+		}
+		rolled, err := rules.Roll(ctx, roll)
+		if err != nil {
+			return refusal(err), 0
+		}
+		return "loot=" + fallen(rolled.Drops) + missed(rolled.Misses), rolled.Seed
+	}
+	run := func(isGenerated bool) string {
+		first, seed := once(isGenerated)
+		if words.has("seed") {
+			return first
+		}
+		_, other := once(isGenerated)
+		words["seed"] = fmt.Sprint(seed)
+		defer delete(words, "seed")
+		if replay, same := once(isGenerated); seed == other || same != seed || replay != first {
+			return fmt.Sprint(first, " with the seeds ", seed, other, same, ", and then ", replay)
+		}
+		return "fresh"
+	}
+	if generatedContexts[on] == nil {
+		return run(false)
+	}
+	typed := run(true)
+	// The tests of reports count the evaluations of such a complete ask.
+	isComplete := words.has("now") && words.has("seed") && words.has("player") && words.has("rate.logins")
+	if isComplete || omitsPity || words["seed"] == "0" || words["player"] == "0" {
+		return typed
+	}
+	if byName := run(false); byName != typed {
+		return typed + ", but by name " + byName
+	}
+	return typed
 }
 
 func forPlayer(version *cairn.Version, kind, what string) string {
@@ -240,37 +338,10 @@ func answer(rules *cairn.Rules, kind, what string, words words, misses cairn.Mis
 		}
 		return forPlayer(version, kind, what)
 	}
-	if kind == "roll" {
-		roll := cairn.Roll{Table: what, Count: uint32(words.number("count")), Seed: words.unsigned("seed"), Misses: misses}
-		if on, ok := words["on"]; ok {
-			roll.Context = question(on, words, misses)
-		}
-		rolled, err := rules.Roll(ctx, roll)
-		if err != nil {
-			return "refused"
-		}
-		return "loot=" + fallen(rolled.Drops) + missed(rolled.Misses)
+	if kind == "eval" || kind == "roll" {
+		return draw(ctx, rules, kind, what, words, misses)
 	}
-	if kind != "eval" {
-		return content(rules.Version(), kind, what, words)
-	}
-	var asked cairn.Context = question(what, words, misses)
-	plainBoss := what == "boss_kill"
-	for name := range words {
-		plainBoss = plainBoss && !strings.Contains(name, ".")
-	}
-	if plainBoss {
-		generated := boss(words)
-		if generated == nil {
-			return "refused"
-		}
-		asked = cairn.WithMisses(generated, misses)
-	}
-	answers, err := rules.Eval(ctx, asked)
-	if err != nil {
-		return "refused"
-	}
-	return decided(answers[0])
+	return content(rules.Version(), kind, what, words)
 }
 
 func main() {
@@ -286,7 +357,7 @@ func serve() int {
 		given, misses, place := words{}, cairn.Misses{}, "/"
 		for _, word := range parts[2:] {
 			name, value, _ := strings.Cut(word, "=")
-			if pity := strings.Split(name, "."); pity[0] == "pity" {
+			if pity := strings.Split(name, "."); len(pity) == 3 && pity[0] == "pity" {
 				count, _ := strconv.ParseUint(value, 10, 32)
 				if misses[pity[1]] == nil {
 					misses[pity[1]] = map[string]uint32{}

@@ -13,7 +13,16 @@ import {
   type Value,
 } from "cairn";
 
-import { BossKillContext, CreditOutcomeLabel, decodeCreditOutcome, PARAMS, Params, Zone } from "./cases.js";
+import {
+  BossKillContext,
+  CreditOutcomeLabel,
+  decodeCreditOutcome,
+  LoginContext,
+  PARAMS,
+  Params,
+  RedeemContext,
+  Zone,
+} from "./cases.js";
 import { content } from "./content.js";
 
 const plain = (value: Value): string =>
@@ -31,9 +40,17 @@ function missed(misses: Misses): string {
   return all.length > 0 ? ` ; pity${all.join("")}` : "";
 }
 
+function refusal(error: unknown): string {
+  if (!(error instanceof Problem || error instanceof RangeError || error instanceof TypeError)) {
+    throw error;
+  }
+  const isOmission = error instanceof Problem && error.code === "missing-input";
+  return isOmission ? `omitted ${/needs (?:the counter )?`(.+?)`/.exec(error.message)?.[1]}` : "refused";
+}
+
 function decided(answer: Answer): string {
   if (answer.error !== undefined) {
-    return "refused";
+    return refusal(answer.error);
   }
   const off = answer.off.length > 0 ? ` off=${answer.off.join(",")}` : "";
   const outcomes = answer.outcomes.map((outcome) => {
@@ -54,40 +71,85 @@ type Words = ReadonlyMap<string, string>;
 
 const number = (words: Words, name: string): bigint => BigInt(words.get(name) ?? "0");
 
-function boss(words: Words): BossKillContext {
-  const kill = new BossKillContext().seed(number(words, "seed")).player(number(words, "player"));
-  kill.nowMs(number(words, "now"));
+const optional = (words: Words, name: string): bigint | undefined =>
+  words.has(name) ? number(words, name) : undefined;
+
+const GENERATED = new Map(Object.entries({ boss_kill: BossKillContext, login: LoginContext, redeem: RedeemContext }));
+
+function generated(on: string, words: Words, misses: Misses | undefined): Asked {
+  const context = new (GENERATED.get(on) ?? LoginContext)();
   const set = (name: string, set: (raw: bigint) => void): void => {
     if (words.has(name)) {
       set(number(words, name));
     }
   };
-  set("level", (raw) => kill.setLevel(raw));
-  set("zone", (raw) => kill.setZone(Zone[Number(raw)] ?? ("nowhere" as Zone)));
-  set("first", (raw) => kill.setFirst(raw === 1n));
-  set("took", (raw) => kill.setTook(raw));
-  set("share", (raw) => kill.setShare(raw));
-  set("born", (raw) => kill.setBorn(raw));
-  return kill;
+  set("seed", (raw) => context.seed(raw));
+  set("player", (raw) => context.player(raw));
+  set("now", (raw) => context.nowMs(raw));
+  set("rate.logins", (raw) => context.rateLogins(raw));
+  set("rate.presents", (raw) => context.ratePresents(raw));
+  set("active.night_hunt", (raw) => context.activeNightHunt(raw === 1n));
+  set("active.tide", (raw) => context.activeTide(raw === 1n));
+  set("active.bell", (raw) => context.activeBell(raw === 1n));
+  if (context instanceof BossKillContext) {
+    set("level", (raw) => context.setLevel(raw));
+    set("zone", (raw) => context.setZone(Zone[Number(raw)] ?? ("nowhere" as Zone)));
+    set("first", (raw) => context.setFirst(raw === 1n));
+    set("took", (raw) => context.setTook(raw));
+    set("share", (raw) => context.setShare(raw));
+    set("born", (raw) => context.setBorn(raw));
+  }
+  return misses === undefined ? context : { context, misses };
 }
 
-function question(on: string, words: Words, misses: Misses): Asked {
+function question(on: string, words: Words, misses: Misses | undefined): Asked {
   const group = (kind: string): [string, bigint][] =>
     [...words.keys()]
       .filter((name) => name.startsWith(`${kind}.`))
       .map((name) => [name.slice(kind.length + 1), number(words, name)]);
-  const common = ["now", "seed", "player", "count", "on"];
+  const common = ["now", "seed", "player", "count", "on", "pity"];
   const fields = [...words.keys()].filter((name) => !common.includes(name) && !name.includes("."));
   return {
     on,
     fields: Object.fromEntries(fields.map((name) => [name, number(words, name)])),
-    seed: number(words, "seed"),
-    player: number(words, "player"),
-    nowMs: number(words, "now"),
+    seed: optional(words, "seed"),
+    player: optional(words, "player"),
+    nowMs: optional(words, "now"),
     rates: Object.fromEntries(group("rate")),
     active: Object.fromEntries(group("active").map(([name, raw]) => [name, raw === 1n])),
     misses,
   };
+}
+
+/** Evaluates or rolls by name and, if the trigger has some, through generated code. Both must agree. */
+async function draw(rules: Rules, kind: string, what: string, words: Words, pity: Misses): Promise<string> {
+  const on = kind === "roll" ? words.get("on") : what;
+  const misses = words.get("pity") === "omitted" ? undefined : pity;
+  async function once(encode: typeof question, words: Words): Promise<[string, bigint | undefined]> {
+    const context = on === undefined ? undefined : encode(on, words, misses);
+    if (kind === "eval" && context !== undefined) {
+      const [decision] = await rules.eval(context);
+      return [decision === undefined ? "nothing" : decided(decision), decision?.seed];
+    }
+    const inputs = context === undefined ? { seed: optional(words, "seed"), misses } : { context };
+    const rolled = await rules.roll({ table: what, count: Number(number(words, "count")), ...inputs });
+    return [`loot=${fallen(rolled.drops)}${missed(rolled.misses)}`, rolled.seed];
+  }
+  async function run(encode: typeof question): Promise<string> {
+    const [first, seed] = await once(encode, words);
+    if (words.has("seed")) {
+      return first;
+    }
+    const [, other] = await once(encode, words);
+    const [replay, same] = await once(encode, new Map([...words, ["seed", String(seed)]]));
+    const isFresh = seed !== other && same === seed && replay === first;
+    return isFresh ? "fresh" : `${first} with the seeds ${[seed, other, same].join()}, and then ${replay}`;
+  }
+  const byName = await run(question).catch(refusal);
+  // The tests of reports count the evaluations of such a complete ask.
+  const isComplete = ["now", "seed", "player", "rate.logins"].every((name) => words.has(name));
+  const typed = isComplete || !GENERATED.has(on ?? "") ? byName : await run(generated).catch(refusal);
+  return typed === byName ? typed : `${typed}, but by name ${byName}`;
 }
 
 async function answer(
@@ -150,20 +212,8 @@ async function answer(
     const shown = kind === "value_for" ? content(version, "value", what, words) : value ? plain(value) : "refused";
     return shown === "refused" ? shown : `${shown} variant=${version.variant(what)}`;
   }
-  const on = words.get("on");
-  if (kind === "roll") {
-    const context = on === undefined ? {} : { context: question(on, words, misses) };
-    const [count, seed] = [Number(number(words, "count")), number(words, "seed")];
-    const rolled = await rules.roll({ table: what, count, seed, misses, ...context });
-    return `loot=${fallen(rolled.drops)}${missed(rolled.misses)}`;
-  }
-  if (kind !== "eval") {
-    return content(rules.version, kind, what, words);
-  }
-  const isGenerated = what === "boss_kill" && ![...words.keys()].some((name) => name.includes("."));
-  const asked = isGenerated ? { context: boss(words), misses } : question(what, words, misses);
-  const [decision] = await rules.eval(asked);
-  return decision === undefined ? "nothing" : decided(decision);
+  const isDraw = kind === "eval" || kind === "roll";
+  return isDraw ? draw(rules, kind, what, words, misses) : content(rules.version, kind, what, words);
 }
 
 const places = new Map<string, Rules>();
@@ -173,7 +223,7 @@ for await (const line of createInterface(process.stdin)) {
   const misses: Record<string, Record<string, number>> = {};
   for (const [name, count] of words) {
     const [pity, table = "", entry = ""] = name.split(".");
-    if (pity === "pity") {
+    if (pity === "pity" && entry !== "") {
       (misses[table] ??= {})[entry] = Number(count);
       words.delete(name);
     }
@@ -183,13 +233,6 @@ for await (const line of createInterface(process.stdin)) {
   const [zone = "", shard = ""] = place.split("/");
   const rules = places.get(place) ?? (await open({ channel: process.argv[3], zone, shard }));
   places.set(place, rules);
-  try {
-    console.log(await answer(rules, kind, what, words, misses));
-  } catch (error) {
-    if (!(error instanceof Problem || error instanceof RangeError || error instanceof TypeError)) {
-      throw error;
-    }
-    console.log("refused");
-  }
+  console.log(await answer(rules, kind, what, words, misses).catch(refusal));
 }
 places.forEach((rules) => rules.close());

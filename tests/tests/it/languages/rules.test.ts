@@ -9,7 +9,7 @@ import { test } from "node:test";
 
 import { type Asked, open, playerId } from "cairn";
 
-const login = { on: "login", nowMs: 0, seed: 0 };
+const login = { on: "login", nowMs: 0, seed: 0, player: 0, rates: { logins: 0 } };
 // Rules that a failed test leaves open would keep the process alive.
 setTimeout(() => process.exit(1), 300_000).unref();
 
@@ -48,6 +48,17 @@ await test("a UUID is the same player as in the HTTP API", async (context) => {
     const player = `123e4567-e89b-12d3-a456-42661417400${digit}`;
     const [byUuid, byId] = await rules.eval({ ...login, player }, { ...login, player: playerId(player) });
     assert.deepEqual(byUuid, byId);
+  }
+});
+
+await test("a roll refuses a seed or misses beside its context", async (context) => {
+  const rules = await open();
+  context.after(() => rules.close());
+  const misses = { vault: { crown: 3 } };
+  const { drops, seed } = await rules.roll({ table: "vault", context: { ...login, seed: -1, misses } });
+  assert.deepEqual([drops, seed], [[{ item: "crown", count: 1 }], 2n ** 64n - 1n]);
+  for (const second of [{ seed: 0 }, { misses }]) {
+    await assert.rejects(rules.roll({ table: "gems", context: login, ...second }), /seed and misses from it/);
   }
 });
 
@@ -147,6 +158,74 @@ await test("an unreadable version is reported and retried while the last one ser
   rules.close();
 });
 
+// A 0.11 agent reads an omitted seed or time as 0.
+await test("the client fills in seed and time only in its copy of a context that omits them", async () => {
+  const { options, accept } = mock("omits");
+  const opening = open(options);
+  const { socket } = await accept();
+  socket.write(UPGRADE);
+  const counters = [...Array<string>(17).fill(""), "last"];
+  announce(socket, "1", { triggers: [{ name: "a", shape: 1, fields: [] }], counters, timers: [] });
+  const rules = await opening;
+  const [zeros, end] = ["\0".repeat(64), "LG\x01\0\0\0\0\0"];
+  const [earlier, omitting] = [`${zeros}\x07claimed${end}`, `${zeros}\x07\xff\xffomits${end}`];
+  const [original, began] = [Buffer.from(omitting, "latin1"), Date.now()];
+  const byName = { on: "a", player: 0, rates: { last: 0 }, misses: {} };
+  rules.eval({ bytes: () => Buffer.from(earlier) }, { bytes: () => original }, byName).catch(() => undefined);
+  let sent = Buffer.alloc(0);
+  for await (const chunk of socket) {
+    sent = Buffer.concat([sent, chunk as Buffer]);
+    if (sent.includes("LG\x02")) {
+      break;
+    }
+  }
+  rules.close();
+  assert.ok(sent.includes(earlier));
+  assert.ok(sent.includes("\xfd\xff\xffomits\0\xff\xffomitsLG\x02", 0, "latin1"));
+  const start = sent.indexOf(`\x0c\xff\xffomits${end}`, 0, "latin1") - 64;
+  assert.ok(sent.readBigInt64LE(start + 8) >= began && sent.readBigUInt64LE(start + 16) !== 0n);
+  assert.equal(original.toString("latin1"), omitting);
+});
+
+await test("the names that were read are reported until the digest changes", async () => {
+  const { options, accept } = mock("names");
+  const opening = open(options);
+  const { socket } = await accept();
+  const columns = ["key", "x"].map((name) => ({ name, type: "int", min: "0", max: "1" }));
+  const about = {
+    names: true,
+    params: ["a", "b", "unread"].map((name) => ({ name, type: "int", raw: "1" })),
+    content: {
+      params: [{ name: "c", items: [] }],
+      tables: [{ name: "t", part: "0".repeat(64), rows: 0, columns }],
+      files: [],
+    },
+  };
+  socket.write(UPGRADE);
+  // An empty part.
+  socket.write(Buffer.concat([new Uint8Array(Uint32Array.of(40, 20).buffer)], 48));
+  announce(socket, "1", about);
+  const rules = await opening;
+  async function reportAfter(digest: string): Promise<string[] | null> {
+    announce(socket, digest, { ...about, generation: 2 });
+    await new Promise((resolve) => rules.onChange(resolve));
+    rules.version.param("b");
+    let sent = "";
+    while (!sent.includes("param.b")) {
+      sent = String(await once(socket, "data"));
+    }
+    return sent.match(/(param|table)[.a-z]+/g);
+  }
+  const { version } = rules;
+  version.reader(["a:int"])(0);
+  version.param("absent");
+  version.text("c");
+  version.table("t")?.column("x");
+  assert.deepEqual(await reportAfter("1"), ["param.a", "param.c", "param.b", "table.t", "table.t.x"]);
+  assert.deepEqual(await reportAfter("2"), ["param.b"]);
+  rules.close();
+});
+
 await test("a flag is the player's parameter, and falls back if that is missing or of another type", async (context) => {
   const rules = await open({ flagTimeoutMs: 600_000 });
   context.after(() => rules.close());
@@ -234,18 +313,13 @@ const NO_REQUIRE_MODULE = ["--no-experimental-require-module"].filter((flag) =>
   process.allowedNodeEnvironmentFlags.has(flag),
 );
 
-await test("the CommonJS build evaluates, and warns once about a missing seed", async () => {
-  for (const call of ['rules.eval({ on: "login", seed })', 'rules.roll({ table: "gems", seed })']) {
-    const source = `require("cairn").open({ timeoutMs: 600000 }).then(async (rules) => {
-      for (const seed of [0, undefined, undefined]) {
-        await ${call};
-        console.error("called");
-      }
-      rules.close();
-    })`;
-    const stderr = await run(source, NO_REQUIRE_MODULE);
-    assert.deepEqual(stderr.match(/called|no seed/g), ["called", "no seed", "called", "called"]);
-  }
+await test("the CommonJS build evaluates, with a fresh seed and no warning", async () => {
+  const source = `require("cairn").open({ timeoutMs: 600000 }).then(async (rules) => {
+    const [first, second] = await rules.eval({ on: "visit" }, { on: "visit" });
+    assert.notEqual(first.seed, second.seed);
+    rules.close();
+  })`;
+  assert.equal(await run(source, NO_REQUIRE_MODULE), "");
 });
 
 await test("require and import share one copy where Node can require an ES module", async () => {

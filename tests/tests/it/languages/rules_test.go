@@ -18,8 +18,8 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
 	"os/signal"
+	"sort"
 	"strings"
 	"sync"
 	"syscall"
@@ -158,35 +158,97 @@ func TestGoroutinesGetTheirOwnAnswersUntilASignalClosesTheRules(t *testing.T) {
 func TestABadQuestionLeavesTheOtherAnswers(t *testing.T) {
 	rules := must(cairn.Open(background, cairn.Options{}))
 	defer rules.Finish()
-	good, bad := cairn.Question{On: "login", Seed: 1}, cairn.Question{On: "nobody"}
+	good, bad := cairn.Question{On: "redeem", Rates: map[string]uint64{"presents": 0}}, cairn.Question{On: "nobody"}
 	for _, contexts := range [][]cairn.Context{{good, bad, good}, {bad, good, nil}, {bad}} {
 		answers, err := rules.Eval(background, contexts...)
 		equal(t, strings.Contains(err.Error(), "no trigger `nobody`"), true)
 		equal(t, len(answers), len(contexts))
 		for at, answer := range answers {
 			question, _ := contexts[at].(cairn.Question)
-			equal(t, answer.Err == nil && len(answer.Fired) > 0, question.On == good.On)
+			equal(t, answer.Err == nil && len(answer.Fired) > 0 && answer.Seed != 0, question.On == good.On)
 		}
 	}
 }
 
-func TestTheSeedZeroWarnsOnce(t *testing.T) {
-	if os.Getenv("EVALUATE") == "" {
-		child := exec.Command(os.Args[0], "-test.run="+t.Name())
-		child.Env = append(os.Environ(), "EVALUATE=1")
-		input, output := must(child.StdinPipe()), bufio.NewReader(must(child.StderrPipe()))
-		check(child.Start())
-		equal(t, strings.Contains(must(output.ReadString('\n')), "the seed is 0"), true)
-		check(input.Close())
-		equal(t, string(must(io.ReadAll(output))), "")
-		check(child.Wait())
-		return
-	}
+func TestASecondSeedOrSecondMissesAreRefused(t *testing.T) {
 	rules := must(cairn.Open(background, cairn.Options{}))
 	defer rules.Finish()
-	question := cairn.Question{On: "login"}
-	must(rules.Eval(background, question, question))
-	must(io.ReadAll(os.Stdin))
+	misses, login := cairn.Misses{"vault": {"crown": 3}}, cairn.Question{On: "login", Seed: 7}
+	equal(t, must(rules.Roll(background, cairn.Roll{Table: "vault", Count: 1, Context: cairn.WithMisses(login, misses)})).Drops[0].Item, "crown")
+	for expected, roll := range map[string]cairn.Roll{
+		"move Seed":         {Context: login, Seed: 7},
+		"move Misses":       {Context: login, Misses: misses},
+		"remove WithMisses": {Context: cairn.WithMisses(cairn.Question{On: "login", Misses: misses}, nil)},
+	} {
+		_, err := rules.Roll(background, roll)
+		equal(t, strings.Contains(fmt.Sprint(err), expected), true)
+	}
+}
+
+type prepared []byte
+
+func (context prepared) Bytes() []byte { return context }
+
+// A 0.11 agent reads an omitted seed or time as 0.
+func TestTheClientFillsInSeedAndTimeOnlyInItsCopyOfAContextThatOmitsThem(t *testing.T) {
+	rules, conn := openMock(mock(t))
+	defer rules.Finish()
+	changed := rules.Changed()
+	announce(conn, `{"digest": "2", "triggers": [{"name": "a"}], "counters": [`+strings.Repeat(`"", `, 17)+`"last"]}`)
+	<-changed
+	sent := func(one cairn.Context) string {
+		go rules.Eval(background, one)
+		return string(awaitRequest(conn)[8:])
+	}
+	zeros := strings.Repeat("\x00", 64)
+	const end = "LG\x01\x00\x00\x00\x00\x00"
+	equal(t, sent(prepared(zeros+"\x07claimed"+end)), zeros+"\x07claimed"+end)
+
+	original, began := prepared(zeros+"\x07\xff\xffomits"+end), time.Now().UnixMilli()
+	got := sent(original)
+	equal(t, int64(binary.LittleEndian.Uint64([]byte(got[8:]))) >= began && got[16:24] != zeros[:8], true)
+	equal(t, got[64:], "\x0c\xff\xffomits"+end)
+	equal(t, string(original), zeros+"\x07\xff\xffomits"+end)
+
+	got = sent(cairn.Question{On: "a", Player: 1, Rates: map[string]uint64{"last": 0}})
+	equal(t, got[64+8*18:], "\xfd\xff\xffomits\x00\xff\xffomitsLG\x02\x00\x00\x00\x00\x00")
+}
+
+func TestTheNamesThatWereReadAreReportedUntilTheDigestChanges(t *testing.T) {
+	const about = `{"digest": "%s", "generation": %d, "names": true, "params": [{"name": "a"}, {"name": "unread"}],
+		"values": {"params": {"b": {"form": "one", "choices": [{"items": [{}]}]}}},
+		"content": {"params": [{"name": "c", "items": [{}]}], "tables": [{"name": "t", "part": "%064d",
+		"columns": [{"name": "key"}, {"name": "x"}]}]}}`
+	rules, conn := openMock(mock(t))
+	defer rules.Finish()
+	load := func(digest string, generation int) *cairn.Version {
+		changed := rules.Changed()
+		// An empty part.
+		check(binary.Write(conn, binary.LittleEndian, [12]uint32{40, 20}))
+		announce(conn, fmt.Sprintf(about, digest, generation, 0))
+		<-changed
+		return rules.Version()
+	}
+	await := func(expected string) {
+		for reported := ""; reported != expected; {
+			var names []string
+			for body := awaitRequest(conn); len(body) > 0; body = body[2+body[0]:] {
+				names = append(names, string(body[2:2+body[0]]))
+			}
+			sort.Strings(names)
+			reported = strings.Join(names, " ")
+		}
+	}
+	version := load("2", 1)
+	version.Reader([]string{"a"})(0)
+	version.Param("absent")
+	version.Text("c")
+	table, _ := version.Table("t")
+	table.Column("x")
+	load("2", 2).Param("b")
+	await("param.a param.b param.c table.t table.t.x")
+	load("3", 3).Param("b")
+	await("param.b")
 }
 
 func nextFrame(conn net.Conn) (kind uint32, body []byte) {
@@ -197,12 +259,13 @@ func nextFrame(conn net.Conn) (kind uint32, body []byte) {
 	return head[1], body
 }
 
-// awaitRequest reads up to the next frame that is no progress frame.
-func awaitRequest(conn net.Conn) {
+// awaitRequest returns the body of the next frame that is no progress frame.
+func awaitRequest(conn net.Conn) (body []byte) {
 	const progress = 4
 	for kind := uint32(progress); kind == progress; {
-		kind, _ = nextFrame(conn)
+		kind, body = nextFrame(conn)
 	}
+	return body
 }
 
 // counted is the counters 1 to 5 of docs/socket.md, and the sum of the buckets.

@@ -18,7 +18,7 @@ var background = context.Background()
 
 func bossKill() *cases.BossKillContext {
 	given := words{"now": "1", "level": "50", "zone": "1", "first": "1", "took": "0", "share": "0", "born": "0"}
-	return boss(given).(*cases.BossKillContext)
+	return generated("boss_kill", given).(*cases.BossKillContext)
 }
 
 func TestABundleNeedsNoAgentAndAnswersLikeOne(t *testing.T) {
@@ -45,33 +45,41 @@ func TestABundleNeedsNoAgentAndAnswersLikeOne(t *testing.T) {
 	}
 }
 
-func TestAWarmEvaluationAllocatesNothing(t *testing.T) {
+func TestAWarmEvaluationAllocatesNothingWithOrWithoutASeed(t *testing.T) {
 	rules := must(native.Open(native.Options{Channel: "cases/dev"}))
 	defer rules.Finish()
 	if !rules.AgentIsRunning() {
 		t.Fatal("no agent")
 	}
-	kill, answer, seed, coins := bossKill(), cairn.Answer{}, uint64(0), int64(0)
-	withPity := cairn.WithMisses(kill, cairn.Misses{})
-	evaluate := func() {
-		seed++
-		kill.Seed(seed)
-		must(0, rules.EvalInto(background, &answer, withPity))
-		credit, _ := cases.DecodeCreditOutcome(answer.Outcomes[0].Raw())
-		coins += credit.Coins
-	}
-	testing.AllocsPerRun(1_000, evaluate)
-	if count := testing.AllocsPerRun(1_000, evaluate); count != 0 || coins == 0 {
-		t.Fatalf("%v allocations, %d coins", count, coins)
+	for _, hasSeed := range []bool{true, false} {
+		kill, answer, seed, coins := bossKill(), cairn.Answer{}, uint64(0), int64(0)
+		withPity := cairn.WithMisses(kill, cairn.Misses{})
+		evaluate := func() {
+			if seed++; hasSeed {
+				kill.Seed(seed)
+			}
+			before := answer.Seed
+			must(0, rules.EvalInto(background, &answer, withPity))
+			if answer.Seed == before || hasSeed != (answer.Seed == seed) {
+				t.Fatalf("the seed is %d after %d", answer.Seed, before)
+			}
+			credit, _ := cases.DecodeCreditOutcome(answer.Outcomes[0].Raw())
+			coins += credit.Coins
+		}
+		testing.AllocsPerRun(1_000, evaluate)
+		if count := testing.AllocsPerRun(1_000, evaluate); count != 0 || coins == 0 {
+			t.Fatalf("%v allocations, %d coins", count, coins)
+		}
 	}
 }
 
 func TestAnErrorLeavesNoEarlierResult(t *testing.T) {
 	rules := must(native.Open(native.Options{Channel: "cases/dev"}))
 	var answer cairn.Answer
+	good := cairn.WithMisses(bossKill(), nil)
 	fields := map[string]any{"level": 101, "zone": "crypt", "first": false, "took": "0s", "share": 0, "born": cairn.Raw(0)}
-	for expected, bad := range map[string]cairn.Context{"nobody": cairn.Question{On: "nobody"}, "101": cairn.Question{On: "boss_kill", Fields: fields}} {
-		must(0, rules.EvalInto(background, &answer, bossKill()))
+	for expected, bad := range map[string]cairn.Context{"nobody": cairn.Question{On: "nobody"}, "101": cairn.Question{On: "boss_kill", Fields: fields}, "`pity`": bossKill()} {
+		must(0, rules.EvalInto(background, &answer, good))
 		err := rules.EvalInto(background, &answer, bad)
 		if err == nil || !strings.Contains(err.Error(), expected) || answer.Err != err || len(answer.Fired)+len(answer.Outcomes) != 0 {
 			t.Fatalf("%v: %v", err, answer)
@@ -80,13 +88,13 @@ func TestAnErrorLeavesNoEarlierResult(t *testing.T) {
 	pin, snapshot := must(rules.Pinned()), rules.Version()
 	rules.Finish()
 	_, pinError := rules.Pinned()
-	for _, err := range []error{pinError, rules.EvalInto(background, &answer, bossKill()), rules.Signal(background, true, "")} {
+	for _, err := range []error{pinError, rules.EvalInto(background, &answer, good), rules.Signal(background, true, "")} {
 		if !errors.Is(err, cairn.ErrClosed) {
 			t.Fatal(err)
 		}
 	}
 	// Pins and snapshots outlive their rules.
-	must(0, pin.EvalInto(background, &answer, bossKill()))
+	must(0, pin.EvalInto(background, &answer, good))
 	must(0, pin.Close())
 	if _, ok := snapshot.Table("weapons"); !ok {
 		t.Fatal("no table")
