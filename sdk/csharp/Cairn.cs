@@ -9,6 +9,7 @@
 using System;
 using System.Collections;
 using System.Collections.Generic;
+using System.ComponentModel;
 using System.Globalization;
 using System.Runtime.InteropServices;
 using System.Text;
@@ -152,12 +153,13 @@ namespace Cairn
     /// <summary>The result of an evaluation or a roll.</summary>
     public sealed class Answer
     {
-        internal Answer(string[] fired, string[] off, Outcome[] outcomes, Drop[] drops)
+        internal Answer(string[] fired, string[] off, Outcome[] outcomes, Drop[] drops, ulong seed)
         {
             Fired = fired;
             Off = off;
             Outcomes = outcomes;
             Drops = drops;
+            Seed = seed;
         }
         /// <summary>Rules that fired.</summary>
         public IReadOnlyList<string> Fired { get; }
@@ -167,6 +169,8 @@ namespace Cairn
         public IReadOnlyList<Outcome> Outcomes { get; }
         /// <summary>All drops, in outcome order.</summary>
         public IReadOnlyList<Drop> Drops { get; }
+        /// <summary>The seed of the draws. With the same other inputs, it repeats this answer.</summary>
+        public ulong Seed { get; }
     }
 
     /// <summary>A player's pity counter: the number of times a loot table entry did not
@@ -192,43 +196,27 @@ namespace Cairn
     /// its own answer. To evaluate in parallel, open one for each thread.</summary>
     public sealed class Rules : IDisposable
     {
-        /// <summary>In place of a zone or shard, selects that of the host's agent.</summary>
+        /// <summary>The zone or shard of the host's agent, which is the default.</summary>
         public const string Host = "@host";
 
-        // Locked during a call, and until its result is copied. The lock also guards the other fields.
+        // Locked during a call, and until its result is copied. The lock also guards the other fields, and evaluations.
         private readonly Handle handle;
-        // Texts of the version that is live, by where they lie: an evaluation makes no string twice.
-        private readonly Dictionary<long, string> texts;
-        private readonly Dictionary<string, byte[]> names;
-        private readonly Drafts drafts;
-        // The evaluation for which Begin returned this object; otherwise null.
-        private Draft bound;
+        private readonly ResultReader results = new ResultReader();
+        private readonly Dictionary<string, byte[]> names = new Dictionary<string, byte[]>();
+        // The workspace of the version in effect, from its first Begin; and the earlier ones that may be in use.
+        private Workspace workspace;
+        private readonly List<Workspace> retired = new List<Workspace>();
 
-        /// <summary>Opens RULESET/NAME in an agent's state directory, for a zone and shard; Rules.Host is the
-        /// agent's own. The bundle is a fallback file shipped with the game, used until the agent activates a
-        /// version.</summary>
+        /// <summary>Opens RULESET/NAME in an agent's state directory. The zone and the shard default to the agent's.
+        /// The bundle is a fallback file shipped with the game, used until the agent activates a version.</summary>
         public Rules(string state, string channel, string zone = null, string shard = null, string bundle = null)
-            : this(null)
         {
             Check(Native.cairn_open(Bytes(state), Bytes(channel), Bytes(zone), Bytes(shard), Bytes(bundle), out handle));
         }
 
-        private Rules(Handle handle)
-        {
-            this.handle = handle;
-            texts = new Dictionary<long, string>();
-            names = new Dictionary<string, byte[]>();
-            drafts = new Drafts();
-        }
+        private Rules(Handle handle) { this.handle = handle; }
 
-        private Rules(Rules rules, Draft draft)
-        {
-            handle = rules.handle;
-            texts = rules.texts;
-            names = rules.names;
-            drafts = rules.drafts;
-            bound = draft;
-        }
+        internal object Gate { get { return handle; } }
 
         /// <summary>Returns rules that stay on the version in effect, for one match. Their Update applies only
         /// kill switches. Disposing of them reports neither an exit nor a crash.</summary>
@@ -242,9 +230,18 @@ namespace Cairn
         }
 
         /// <summary>Closes the handle, after any running call. Any thread or ProcessExit handler may call it, and
-        /// later calls throw ObjectDisposedException. It also runs after an exception, so health gates count a
-        /// crash if the process then fails: see Finish.</summary>
-        public void Dispose() { lock (handle) handle.Dispose(); }
+        /// later calls, also on its evaluations, throw ObjectDisposedException. It also runs after an exception, so
+        /// health gates count a crash if the process then fails: see Finish.</summary>
+        public void Dispose()
+        {
+            lock (handle)
+            {
+                Retire();
+                foreach (Workspace earlier in retired) earlier.Dispose();
+                retired.Clear();
+                handle.Dispose();
+            }
+        }
 
         /// <summary>Closes the handle and reports an orderly exit. Call it where the game ends normally, not in
         /// a finally block or an exit handler.</summary>
@@ -295,10 +292,29 @@ namespace Cairn
         private bool Follow(int status, bool changed)
         {
             Check(status);
-            if (!changed) return false;
-            texts.Clear();
-            drafts.Unload();
-            return true;
+            if (changed)
+            {
+                results.Clear();
+                Retire();
+            }
+            FreeUnused();
+            return changed;
+        }
+
+        private void Retire()
+        {
+            if (workspace != null) retired.Add(workspace);
+            workspace = null;
+        }
+
+        private void FreeUnused()
+        {
+            for (int at = retired.Count - 1; at >= 0; at--)
+            {
+                if (retired[at].IsLeased) continue;
+                retired[at].Dispose();
+                retired.RemoveAt(at);
+            }
         }
 
         /// <summary>Reports the game's own verdict on the version in effect. A failure fails this host's
@@ -364,7 +380,7 @@ namespace Cairn
             lock (handle)
             {
                 Check(Native.cairn_param(handle, Name(name), out NativeValue value));
-                return new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text));
+                return new Value(name, (Kind)value.Kind, value.Raw, results.Known(value.Text));
             }
         }
 
@@ -375,7 +391,7 @@ namespace Cairn
             lock (handle)
             {
                 Check(Native.cairn_param_for(handle, Name(name), player, nowMs, out NativeValue value, out NativeText variant));
-                return new Resolved<Value>(new Value(name, (Kind)value.Kind, value.Raw, Known(value.Text)), Known(variant));
+                return new Resolved<Value>(new Value(name, (Kind)value.Kind, value.Raw, results.Known(value.Text)), results.Known(variant));
             }
         }
 
@@ -420,99 +436,69 @@ namespace Cairn
             }
         }
 
-        /// <summary>Evaluates the rules on the Bytes() of a generated context. The list holds the player's
-        /// pity counters and is updated in place.</summary>
+        /// <summary>Evaluates the rules on the Bytes() of a generated context. The list holds the player's pity
+        /// counters, none at first, and is updated in place. Without it, loot that has pity is refused.</summary>
         public Answer Eval(byte[] context, IList<Miss> misses = null)
         {
             if (context == null) throw new CairnException(Status.Refused, "a field of the context is not set");
             lock (handle)
             using (var lent = new Lent(misses))
             {
-                Check(Native.cairn_eval(handle, context, (UIntPtr)context.Length, lent.Pointer, lent.Count, out NativeAnswer answer));
-                return Take(answer, misses);
+                Check(Native.cairn_evaluate(handle, context, (UIntPtr)context.Length, lent.Pointer, lent.Count, out NativeAnswer answer, out ulong seed));
+                return results.Take(answer, seed, misses);
             }
         }
 
-        /// <summary>Begins an evaluation by name, of a trigger or of "timer.NAME"; then Set every field and
-        /// call Decide, which uses the version that is then in effect.</summary>
-        /// <returns>A view of these rules that continues this evaluation, on any thread and beside any others.
-        /// Calls on the original object continue the evaluation that the calling thread or async method began or,
-        /// with a single caller, the latest one. Disposing of either object closes both.</returns>
-        public Rules Begin(string on, long nowMs, ulong seed, ulong player)
+        /// <summary>Begins an evaluation by name, of a trigger or of "timer.NAME", on the version in effect. The time
+        /// is in milliseconds since 1970, or 0 for the clock. Without a seed, each decision and roll draws a fresh one.
+        /// The player is required where a rule reads bucket.</summary>
+        public Evaluation Begin(string on, long nowMs = 0, ulong? seed = null, ulong? player = null)
         {
             lock (handle)
             {
-                bound = null;
-                var draft = new Draft { Owner = drafts, On = Name(on), NowMs = nowMs, Seed = seed, Player = player };
-                drafts.Begin(handle, draft);
-                return new Rules(this, draft);
+                if (workspace == null || !Native.cairn_evaluation_is_current(workspace, handle))
+                {
+                    Retire();
+                    FreeUnused();
+                    workspace = Workspace.Open(handle, Name(on));
+                }
+                return new Evaluation(this, workspace, Name(on), nowMs, seed, player);
             }
         }
-        /// <summary>Sets a field to a raw value: an integer, milliseconds or an enum index. For a decimal, 2 means
-        /// 0.000002: use SetDecimal.</summary>
-        public Rules Set(string field, long raw) { return Put(InputKind.Field, field, raw); }
-        /// <summary>Sets a field of the type decimal to this number, which has at most six fractional digits.</summary>
-        public Rules SetDecimal(string field, decimal value)
+
+        /// <summary>Rolls a loot table, by default with a fresh seed. The misses are as for Eval. A table with
+        /// conditional entries needs Begin and RollBegun instead.</summary>
+        public Answer Roll(string table, uint count, ulong? seed = null, IList<Miss> misses = null)
         {
-            return Set(field, value.ToString("0.############################", CultureInfo.InvariantCulture));
-        }
-        /// <summary>Sets a field from a string: 12, 1.25, true, 1m30s, crypt.</summary>
-        public Rules Set(string field, string text) { return Put(InputKind.Field, field, 0, Bytes(text ?? "")); }
-        /// <summary>Sets a counter: how often its trigger occurred for the player within its
-        /// window.</summary>
-        public Rules Rate(string counter, uint count) { return Put(InputKind.Counter, counter, count); }
-        /// <summary>Sets whether a timer is active, overriding its schedule.</summary>
-        public Rules Active(string timer, bool active) { return Put(InputKind.Timer, timer, active ? 1 : 0); }
-        /// <summary>Evaluates the rules on the context started by Begin.</summary>
-        public Answer Decide(IList<Miss> misses = null)
-        {
+            ulong used = seed ?? Native.cairn_fresh_seed();
             lock (handle)
             using (var lent = new Lent(misses))
             {
-                drafts.Load(handle, Begun());
-                Check(Native.cairn_decide(handle, lent.Pointer, lent.Count, out NativeAnswer answer));
-                return Take(answer, misses);
+                Check(Native.cairn_roll(handle, Name(table), count, used, lent.Pointer, lent.Count, out NativeAnswer answer));
+                return results.Take(answer, used, misses);
             }
         }
 
-        /// <summary>Rolls a loot table; conditional entries are excluded.</summary>
-        public Answer Roll(string table, uint count, ulong seed, IList<Miss> misses = null)
-        {
-            lock (handle)
-            using (var lent = new Lent(misses))
-            {
-                Check(Native.cairn_roll(handle, Name(table), count, seed, lent.Pointer, lent.Count, out NativeAnswer answer));
-                return Take(answer, misses);
-            }
-        }
-        /// <summary>Rolls a loot table, evaluating conditional entries against the context started by
-        /// Begin.</summary>
-        public Answer RollBegun(string table, uint count, IList<Miss> misses = null)
-        {
-            lock (handle)
-            using (var lent = new Lent(misses))
-            {
-                drafts.Load(handle, Begun(isRoll: true));
-                Check(Native.cairn_roll_begun(handle, Name(table), count, lent.Pointer, lent.Count, out NativeAnswer answer));
-                return Take(answer, misses);
-            }
-        }
-
-        private Rules Put(InputKind kind, string name, long raw, byte[] text = null)
-        {
-            lock (handle)
-            {
-                var input = new Input { Kind = kind, Name = name, NameBytes = Name(name), Raw = raw, Text = text };
-                drafts.Set(handle, Begun(), input);
-                return this;
-            }
-        }
-
-        private Draft Begun(bool isRoll = false)
-        {
-            if (handle.IsClosed) throw new ObjectDisposedException(nameof(Rules));
-            return bound ?? drafts.Find(isRoll);
-        }
+        // These members exist so that the compiler prints the upgrade step.
+        internal const string Moved = "call it on the result of Begin: var evaluation = rules.Begin(...); evaluation.Set(...).Decide();";
+        /// <summary>Moved to Evaluation.</summary>
+        [Obsolete(Moved, true), EditorBrowsable(EditorBrowsableState.Never)]
+        public Evaluation Set(string field, object value) { throw new NotSupportedException(Moved); }
+        /// <summary>Moved to Evaluation.</summary>
+        [Obsolete(Moved, true), EditorBrowsable(EditorBrowsableState.Never)]
+        public Evaluation SetDecimal(string field, decimal value) { throw new NotSupportedException(Moved); }
+        /// <summary>Moved to Evaluation.</summary>
+        [Obsolete(Moved, true), EditorBrowsable(EditorBrowsableState.Never)]
+        public Evaluation Rate(string counter, uint count) { throw new NotSupportedException(Moved); }
+        /// <summary>Moved to Evaluation.</summary>
+        [Obsolete(Moved, true), EditorBrowsable(EditorBrowsableState.Never)]
+        public Evaluation Active(string timer, bool active) { throw new NotSupportedException(Moved); }
+        /// <summary>Moved to Evaluation.</summary>
+        [Obsolete(Moved, true), EditorBrowsable(EditorBrowsableState.Never)]
+        public Answer Decide(IList<Miss> misses = null) { throw new NotSupportedException(Moved); }
+        /// <summary>Moved to Evaluation.</summary>
+        [Obsolete(Moved, true), EditorBrowsable(EditorBrowsableState.Never)]
+        public Answer RollBegun(string table, uint count, IList<Miss> misses = null) { throw new NotSupportedException(Moved); }
 
         internal static void Check(int status)
         {
@@ -528,7 +514,7 @@ namespace Cairn
         {
             return text == null ? null : Encoding.UTF8.GetBytes(text + "\0");
         }
-        private byte[] Name(string name)
+        internal byte[] Name(string name)
         {
             if (name == null) return null;
             if (!names.TryGetValue(name, out byte[] bytes))
@@ -546,295 +532,16 @@ namespace Cairn
             if (bytes.Length > 0) Marshal.Copy(text.Data, bytes, 0, bytes.Length);
             return Encoding.UTF8.GetString(bytes);
         }
-        // A text of the live version, which stays where it is.
-        private string Known(NativeText text)
-        {
-            if (text.Length == UIntPtr.Zero) return "";
-            long place = text.Data.ToInt64() ^ (long)text.Length << 48;
-            if (!texts.TryGetValue(place, out string known)) texts[place] = known = Read(text);
-            return known;
-        }
-
-        // The structures of cairn.h, by their offsets: reading them one by one makes no garbage.
-        private static NativeText TextAt(IntPtr at, int offset)
-        {
-            return new NativeText
-            {
-                Data = Marshal.ReadIntPtr(at, offset),
-                Length = (UIntPtr)(ulong)Marshal.ReadInt64(at, offset + 8),
-            };
-        }
-        private string[] Texts(IntPtr first, UIntPtr count)
-        {
-            var all = new string[(int)count];
-            for (int at = 0; at < all.Length; at++) all[at] = Known(TextAt(first, at * 16));
-            return all;
-        }
-        private Value[] Values(IntPtr first, long count)
-        {
-            var all = new Value[count];
-            for (int at = 0; at < all.Length; at++)
-            {
-                IntPtr value = first + at * 48;
-                all[at] = new Value(Known(TextAt(value, 0)), (Kind)Marshal.ReadInt32(value, 16), Marshal.ReadInt64(value, 24), Known(TextAt(value, 32)));
-            }
-            return all;
-        }
-        private Drop[] Drops(IntPtr first, long count)
-        {
-            var all = new Drop[count];
-            for (int at = 0; at < all.Length; at++)
-            {
-                IntPtr drop = first + at * 24;
-                all[at] = new Drop(Known(TextAt(drop, 0)), unchecked((uint)Marshal.ReadInt32(drop, 16)));
-            }
-            return all;
-        }
-        private Answer Take(NativeAnswer answer, IList<Miss> misses)
-        {
-            var outcomes = new Outcome[(int)answer.OutcomeCount];
-            for (int at = 0; at < outcomes.Length; at++)
-            {
-                IntPtr outcome = answer.Outcomes + at * 72;
-                outcomes[at] = new Outcome(
-                    Known(TextAt(outcome, 0)),
-                    Known(TextAt(outcome, 16)),
-                    Marshal.ReadByte(outcome, 32) != 0,
-                    Values(Marshal.ReadIntPtr(outcome, 40), Marshal.ReadInt64(outcome, 48)),
-                    Drops(Marshal.ReadIntPtr(outcome, 56), Marshal.ReadInt64(outcome, 64)));
-            }
-            if (misses != null)
-            {
-                misses.Clear();
-                for (int at = 0; at < (int)answer.MissesCount; at++)
-                {
-                    IntPtr miss = answer.Misses + at * 40;
-                    misses.Add(new Miss(Read(TextAt(miss, 0)), Read(TextAt(miss, 16)), unchecked((uint)Marshal.ReadInt32(miss, 32))));
-                }
-            }
-            return new Answer(
-                Texts(answer.Fired, answer.FiredCount),
-                Texts(answer.Off, answer.OffCount),
-                outcomes,
-                Drops(answer.Drops, (long)answer.DropCount));
-        }
-
-        private enum InputKind { Field, Counter, Timer }
-
-        // One call of Set, Rate or Active.
-        private struct Input
-        {
-            internal InputKind Kind;
-            internal string Name;
-            internal byte[] NameBytes, Text;
-            internal long Raw;
-
-            internal int Apply(Handle handle)
-            {
-                if (Kind == InputKind.Counter) return Native.cairn_rate(handle, NameBytes, (uint)Raw);
-                if (Kind == InputKind.Timer) return Native.cairn_active(handle, NameBytes, Raw != 0);
-                return Text == null ? Native.cairn_set(handle, NameBytes, Raw) : Native.cairn_set_text(handle, NameBytes, Text);
-            }
-        }
-
-        // The successful calls of one evaluation by name.
-        private sealed class Draft
-        {
-            internal Drafts Owner;
-            internal byte[] On;
-            internal long NowMs;
-            internal ulong Seed, Player;
-            internal readonly List<Input> Inputs = new List<Input>();
-            internal bool IsBegun;
-            // More calls are expected: the last one neither decided nor failed.
-            internal bool IsOpen;
-            // A flow that had this draft has taken another. The caller of an async method does not see that one.
-            internal bool IsSuperseded;
-            // Another flow has continued it. Otherwise its own flow may still come back to it.
-            internal bool IsHandedOver;
-            internal bool IsDecided;
-            // Its number on the handle, and those of the drafts that were open in the flows that started its own.
-            internal long Number;
-            internal long[] Ancestors = Array.Empty<long>();
-        }
-
-        // The evaluations by name of one handle. The library has one context for each handle, so a draft is
-        // repeated if another or a tick has replaced that context. No lock is held between calls.
-        private sealed class Drafts
-        {
-            // Beyond this many handles, a flow forgets its oldest draft.
-            private const int HandlesMax = 16;
-            // The drafts of a thread or task, newest first. With one variable for each handle, a long-lived flow
-            // would grow with every pin.
-            private static readonly System.Threading.AsyncLocal<Draft[]> Flow = new System.Threading.AsyncLocal<Draft[]>();
-
-            // Older undecided drafts are forgotten, and so are the middle ones of a long line of ancestors.
-            private const int UndecidedMax = 256, AncestorsMax = 16;
-
-            // The drafts that were begun, those of them that were never decided, and those of these that are open.
-            private long count, undecidedCount, openCount;
-            // The drafts that were neither decided nor replaced by their flow's next one, oldest first.
-            private readonly List<Draft> undecided = new List<Draft>();
-            private Draft latest = new Draft();
-            // Whether the previous draft was open when the latest began, and whether Find has failed since then.
-            private bool overlaps, hasRefused;
-            // Whether evaluations have ever interleaved. One overlap is no proof, because a draft may be abandoned.
-            private bool isShared;
-            // The draft that the library's context equals, if any. The library may refuse another thread's context.
-            private Draft loaded;
-            private System.Threading.Thread loadedBy;
-
-            internal void Begin(Handle handle, Draft draft)
-            {
-                draft.Number = ++count;
-                Draft own = Own();
-                if (own != null)
-                {
-                    undecided.Remove(own);
-                    draft.Ancestors = own.Ancestors;
-                    if (own.IsOpen)
-                    {
-                        var line = new List<long>(own.Ancestors) { own.Number };
-                        if (line.Count > AncestorsMax) line.RemoveAt(AncestorsMax / 2);
-                        draft.Ancestors = line.ToArray();
-                    }
-                }
-                if (undecided.Count == UndecidedMax) undecided.RemoveAt(0);
-                undecided.Add(draft);
-                overlaps = latest.IsOpen && !hasRefused;
-                hasRefused = false;
-                latest = draft;
-                TakeLatest();
-                Restart(handle, draft);
-                draft.IsBegun = true;
-                SetOpen(draft, true);
-                undecidedCount++;
-                loaded = draft;
-            }
-
-            // The calling flow's draft, or the one that a sole caller has handed to it.
-            internal Draft Find(bool isRoll)
-            {
-                Draft own = Own();
-                if (own != null && (own.IsOpen || own == latest))
-                {
-                    if (own == latest || !MayBeAbandoned(own)) return own;
-                    throw Refusal();
-                }
-                bool mayBeHandedOver = !isShared && !overlaps && (own == null || latest.IsOpen);
-                bool mayBeOwn = own != null && !own.IsSuperseded;
-                if (mayBeHandedOver && (!mayBeOwn || own.IsHandedOver))
-                {
-                    // The caller may be the owner of an older one. After an error, that owner may correct the input
-                    // and decide, but has no result to roll for.
-                    if (latest.IsDecided && (isRoll ? openCount : undecidedCount) > 0) throw Refusal();
-                    latest.IsHandedOver = true;
-                    if (own != null) TakeLatest();
-                    return latest;
-                }
-                if (mayBeOwn && !mayBeHandedOver) return own;
-                throw Refusal();
-            }
-
-            // Whether a flow that the draft's own has started has an undecided one. The caller of an async method does
-            // not see that method's draft, and may mean it.
-            private bool MayBeAbandoned(Draft own)
-            {
-                foreach (Draft other in undecided)
-                {
-                    if (own.IsSuperseded && Array.IndexOf(other.Ancestors, own.Number) >= 0) return true;
-                }
-                return false;
-            }
-
-            private CairnException Refusal()
-            {
-                isShared |= hasRefused;
-                hasRefused = true;
-                return new CairnException(Status.Refused, "this call could belong to several evaluations: make it on the Rules that Begin returned");
-            }
-
-            internal void Set(Handle handle, Draft draft, Input input)
-            {
-                // An empty context is enough to check the value.
-                Resume(handle, draft);
-                Check(input.Apply(handle));
-                List<Input> inputs = draft.Inputs;
-                int at = 0;
-                while (at < inputs.Count && (inputs[at].Kind != input.Kind || inputs[at].Name != input.Name)) at++;
-                if (at < inputs.Count) inputs[at] = input;
-                else inputs.Add(input);
-                SetOpen(draft, true);
-            }
-
-            // Puts a draft into the library's context, to decide or roll.
-            internal void Load(Handle handle, Draft draft)
-            {
-                undecided.Remove(draft);
-                if (draft.IsBegun && !draft.IsDecided) undecidedCount--;
-                SetOpen(draft, false);
-                draft.IsDecided = true;
-                Resume(handle, draft);
-                if (loaded == draft) return;
-                foreach (Input input in draft.Inputs) Check(input.Apply(handle));
-                loaded = draft;
-            }
-
-            internal void Unload() { loaded = null; }
-
-            private void Resume(Handle handle, Draft draft)
-            {
-                if (!draft.IsBegun) throw new CairnException(Status.Refused, "no evaluation was begun: call Begin");
-                isShared |= draft != latest;
-                SetOpen(draft, false);
-                if (loaded != draft || loadedBy != System.Threading.Thread.CurrentThread) Restart(handle, draft);
-            }
-
-            private void SetOpen(Draft draft, bool isOpen)
-            {
-                if (!draft.IsDecided && draft.IsOpen != isOpen) openCount += isOpen ? 1 : -1;
-                draft.IsOpen = isOpen;
-            }
-
-            private void Restart(Handle handle, Draft draft)
-            {
-                Unload();
-                loadedBy = System.Threading.Thread.CurrentThread;
-                Check(Native.cairn_begin(handle, draft.On, draft.NowMs, draft.Seed, draft.Player));
-            }
-
-            private Draft Own()
-            {
-                foreach (Draft draft in Flow.Value ?? Array.Empty<Draft>())
-                {
-                    if (draft.Owner == this) return draft;
-                }
-                return null;
-            }
-
-            private void TakeLatest()
-            {
-                Draft own = Own();
-                if (own != null) own.IsSuperseded = true;
-                // Other flows may share the array.
-                Draft[] before = Flow.Value ?? Array.Empty<Draft>();
-                var after = new Draft[Math.Min(before.Length + (own == null ? 1 : 0), HandlesMax)];
-                after[0] = latest;
-                for (int from = 0, to = 1; to < after.Length; from++)
-                {
-                    if (before[from] != own) after[to++] = before[from];
-                }
-                Flow.Value = after;
-            }
-        }
 
         // What a player has missed, in memory that the library can read; most players have missed nothing.
-        private sealed class Lent : IDisposable
+        internal sealed class Lent : IDisposable
         {
             internal readonly IntPtr Pointer;
             internal readonly UIntPtr Count;
             internal Lent(IList<Miss> misses)
             {
+                // CAIRN_NO_MISSES
+                if (misses == null) Count = UIntPtr.Zero - 1;
                 if (misses == null || misses.Count == 0) return;
                 var texts = new List<byte[]>();
                 int bytes = misses.Count * 40;
@@ -860,7 +567,7 @@ namespace Cairn
             public void Dispose() { Marshal.FreeHGlobal(Pointer); }
         }
 
-        private sealed class Handle : SafeHandle
+        internal sealed class Handle : SafeHandle
         {
             private Handle() : base(IntPtr.Zero, true) { }
             public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
@@ -905,7 +612,7 @@ namespace Cairn
             internal NativeText Name, Reason;
         }
         [StructLayout(LayoutKind.Sequential)]
-        private struct NativeAnswer
+        internal struct NativeAnswer
         {
             internal IntPtr Fired;
             internal UIntPtr FiredCount;
@@ -939,15 +646,288 @@ namespace Cairn
             [DllImport(Library)] internal static extern int cairn_param(Handle rules, byte[] name, out NativeValue value);
             [DllImport(Library)] internal static extern int cairn_param_for(Handle rules, byte[] name, ulong player, long nowMs, out NativeValue value, out NativeText variant);
             [DllImport(Library)] internal static extern int cairn_player_id(byte[] text, UIntPtr length, out ulong player);
-            [DllImport(Library)] internal static extern int cairn_eval(Handle rules, byte[] context, UIntPtr bytes, IntPtr misses, UIntPtr count, out NativeAnswer answer);
-            [DllImport(Library)] internal static extern int cairn_begin(Handle rules, byte[] on, long nowMs, ulong seed, ulong player);
-            [DllImport(Library)] internal static extern int cairn_set(Handle rules, byte[] field, long raw);
-            [DllImport(Library)] internal static extern int cairn_set_text(Handle rules, byte[] field, byte[] text);
-            [DllImport(Library)] internal static extern int cairn_rate(Handle rules, byte[] counter, uint count);
-            [DllImport(Library)] internal static extern int cairn_active(Handle rules, byte[] timer, [MarshalAs(UnmanagedType.I1)] bool active);
-            [DllImport(Library)] internal static extern int cairn_decide(Handle rules, IntPtr misses, UIntPtr count, out NativeAnswer answer);
+            [DllImport(Library)] internal static extern int cairn_evaluate(Handle rules, byte[] context, UIntPtr bytes, IntPtr misses, UIntPtr count, out NativeAnswer answer, out ulong seed);
             [DllImport(Library)] internal static extern int cairn_roll(Handle rules, byte[] table, uint count, ulong seed, IntPtr misses, UIntPtr missesCount, out NativeAnswer answer);
-            [DllImport(Library)] internal static extern int cairn_roll_begun(Handle rules, byte[] table, uint count, IntPtr misses, UIntPtr missesCount, out NativeAnswer answer);
+            [DllImport(Library)] internal static extern ulong cairn_fresh_seed();
+            [DllImport(Library)] [return: MarshalAs(UnmanagedType.I1)] internal static extern bool cairn_evaluation_is_current(Workspace evaluation, Handle rules);
+        }
+    }
+
+    /// <summary>One evaluation by name, from Rules.Begin: set every field, then decide or roll. It owns its inputs, and
+    /// stays on the version on which it began, so begin a new one for each event. Any thread or task may continue it,
+    /// and it needs no disposal. A call that throws changes nothing.</summary>
+    public sealed class Evaluation
+    {
+        private readonly Rules rules;
+        private readonly Workspace workspace;
+        private readonly object lease;
+        private readonly long number;
+        private readonly byte[] on;
+        private readonly long nowMs;
+        private readonly ulong? seed, player;
+        private readonly List<Input> inputs = new List<Input>();
+
+        internal Evaluation(Rules rules, Workspace workspace, byte[] on, long nowMs, ulong? seed, ulong? player)
+        {
+            this.rules = rules;
+            this.workspace = workspace;
+            this.on = on;
+            this.nowMs = nowMs;
+            this.seed = seed;
+            this.player = player;
+            lease = workspace.Lease(out number);
+            Load();
+        }
+
+        /// <summary>Sets a field to an integer, milliseconds or an enum index. A decimal field needs SetDecimal.</summary>
+        public Evaluation Set(string field, long raw) { return Put(InputKind.Field, field, raw); }
+        /// <summary>Sets a field of the type decimal to this number, which has at most six fractional digits.</summary>
+        public Evaluation SetDecimal(string field, decimal value)
+        {
+            return Set(field, value.ToString("0.############################", CultureInfo.InvariantCulture));
+        }
+        /// <summary>Sets a field from a string: 12, 1.25, true, 1m30s, crypt.</summary>
+        public Evaluation Set(string field, string text) { return Put(InputKind.Field, field, 0, Rules.Bytes(text ?? "")); }
+        /// <summary>Sets a counter: how often its trigger occurred for the player within its window. Each counter
+        /// that a rule reads must be set, even to 0.</summary>
+        public Evaluation Rate(string counter, uint count) { return Put(InputKind.Counter, counter, count); }
+        /// <summary>Sets whether a timer is active, overriding its schedule.</summary>
+        public Evaluation Active(string timer, bool active) { return Put(InputKind.Timer, timer, active ? 1 : 0); }
+
+        /// <summary>Evaluates the rules. The misses are as for Rules.Eval.</summary>
+        public Answer Decide(IList<Miss> misses = null)
+        {
+            lock (rules.Gate)
+            using (var lent = new Rules.Lent(misses))
+            {
+                Load();
+                Rules.Check(Native.cairn_evaluation_decide(workspace, lent.Pointer, lent.Count, out Rules.NativeAnswer answer, out ulong used));
+                return Take(answer, used, misses);
+            }
+        }
+
+        /// <summary>Rolls a loot table. This evaluation gives the seed, and decides conditional entries.</summary>
+        public Answer RollBegun(string table, uint count, IList<Miss> misses = null)
+        {
+            lock (rules.Gate)
+            using (var lent = new Rules.Lent(misses))
+            {
+                Load();
+                Rules.Check(Native.cairn_evaluation_roll(workspace, rules.Name(table), count, lent.Pointer, lent.Count, out Rules.NativeAnswer answer, out ulong used));
+                return Take(answer, used, misses);
+            }
+        }
+
+        /// <summary>Makes the compiler print the upgrade step.</summary>
+        [Obsolete("Begin returns an Evaluation: declare it as var or Evaluation", true), EditorBrowsable(EditorBrowsableState.Never)]
+        public static implicit operator Rules(Evaluation evaluation) { throw new NotSupportedException(Rules.Moved); }
+
+        private Evaluation Put(InputKind kind, string name, long raw, byte[] text = null)
+        {
+            lock (rules.Gate)
+            {
+                var input = new Input { Kind = kind, Name = name, NameBytes = rules.Name(name), Raw = raw, Text = text };
+                Load();
+                Rules.Check(input.Apply(workspace));
+                int at = 0;
+                while (at < inputs.Count && (inputs[at].Kind != kind || inputs[at].Name != name)) at++;
+                if (at < inputs.Count) inputs[at] = input;
+                else inputs.Add(input);
+                return this;
+            }
+        }
+
+        // Puts the inputs into the workspace, unless they are still there.
+        private void Load()
+        {
+            if (workspace.IsClosed) throw new ObjectDisposedException(nameof(Rules));
+            if (workspace.Loaded == number) return;
+            workspace.Loaded = 0;
+            Rules.Check(Native.cairn_evaluation_begin(workspace, IntPtr.Zero, on));
+            if (nowMs != 0) Rules.Check(Native.cairn_evaluation_set_time(workspace, nowMs));
+            if (seed != null) Rules.Check(Native.cairn_evaluation_set_seed(workspace, seed.Value));
+            if (player != null) Rules.Check(Native.cairn_evaluation_set_player(workspace, player.Value));
+            for (int at = 0; at < inputs.Count; at++) Rules.Check(inputs[at].Apply(workspace));
+            workspace.Loaded = number;
+        }
+
+        private Answer Take(Rules.NativeAnswer answer, ulong used, IList<Miss> misses)
+        {
+            Answer copy = workspace.Results.Take(answer, used, misses);
+            // The last call of a chain must keep its workspace from being freed.
+            GC.KeepAlive(lease);
+            return copy;
+        }
+
+        private enum InputKind { Field, Counter, Timer }
+
+        // One call of Set, Rate or Active.
+        private struct Input
+        {
+            internal InputKind Kind;
+            internal string Name;
+            internal byte[] NameBytes, Text;
+            internal long Raw;
+
+            internal int Apply(Workspace workspace)
+            {
+                if (Kind == InputKind.Counter) return Native.cairn_evaluation_rate(workspace, NameBytes, (uint)Raw);
+                if (Kind == InputKind.Timer) return Native.cairn_evaluation_active(workspace, NameBytes, Raw != 0);
+                return Text == null ? Native.cairn_evaluation_set_int(workspace, NameBytes, Raw) : Native.cairn_evaluation_set_text(workspace, NameBytes, Text);
+            }
+        }
+
+        private static class Native
+        {
+            private const string Library = "cairn";
+            [DllImport(Library)] internal static extern int cairn_evaluation_begin(Workspace evaluation, IntPtr rules, byte[] on);
+            [DllImport(Library)] internal static extern int cairn_evaluation_set_time(Workspace evaluation, long nowMs);
+            [DllImport(Library)] internal static extern int cairn_evaluation_set_seed(Workspace evaluation, ulong seed);
+            [DllImport(Library)] internal static extern int cairn_evaluation_set_player(Workspace evaluation, ulong player);
+            [DllImport(Library)] internal static extern int cairn_evaluation_set_int(Workspace evaluation, byte[] field, long value);
+            [DllImport(Library)] internal static extern int cairn_evaluation_set_text(Workspace evaluation, byte[] field, byte[] text);
+            [DllImport(Library)] internal static extern int cairn_evaluation_rate(Workspace evaluation, byte[] counter, uint count);
+            [DllImport(Library)] internal static extern int cairn_evaluation_active(Workspace evaluation, byte[] timer, [MarshalAs(UnmanagedType.I1)] bool active);
+            [DllImport(Library)] internal static extern int cairn_evaluation_decide(Workspace evaluation, IntPtr misses, UIntPtr count, out Rules.NativeAnswer answer, out ulong seed);
+            [DllImport(Library)] internal static extern int cairn_evaluation_roll(Workspace evaluation, byte[] table, uint count, IntPtr misses, UIntPtr missesCount, out Rules.NativeAnswer answer, out ulong seed);
+        }
+    }
+
+    // The library's evaluation object for one version, which all Evaluations of that version use in turn. A chain of
+    // calls has no end at which one of its own could be freed, and a finalizer for each would be slow and late.
+    internal sealed class Workspace : SafeHandle
+    {
+        private const int EvaluationsPerLease = 1024;
+
+        // Evaluations hold the leases, so the version is in use until those are collected. A new lease every so often
+        // keeps them in the young generation, which is collected soon.
+        private readonly List<WeakReference> leases = new List<WeakReference>();
+        private long count;
+
+        private Workspace() : base(IntPtr.Zero, true) { }
+
+        internal ResultReader Results { get; } = new ResultReader();
+        // The number of the evaluation whose inputs it holds, or 0.
+        internal long Loaded { get; set; }
+        internal bool IsLeased { get { return leases.Exists(lease => lease.IsAlive); } }
+        public override bool IsInvalid { get { return handle == IntPtr.Zero; } }
+
+        internal static Workspace Open(Rules.Handle rules, byte[] on)
+        {
+            Workspace workspace = cairn_evaluation_new();
+            try { Rules.Check(cairn_evaluation_begin(workspace, rules, on)); }
+            catch
+            {
+                workspace.Dispose();
+                throw;
+            }
+            return workspace;
+        }
+
+        // Numbers a new evaluation, and returns the lease that it must hold.
+        internal object Lease(out long number)
+        {
+            object lease = count % EvaluationsPerLease == 0 ? null : leases[leases.Count - 1].Target;
+            if (lease == null)
+            {
+                leases.RemoveAll(earlier => !earlier.IsAlive);
+                leases.Add(new WeakReference(lease = new object()));
+            }
+            number = ++count;
+            return lease;
+        }
+
+        protected override bool ReleaseHandle()
+        {
+            cairn_evaluation_free(handle);
+            return true;
+        }
+
+        [DllImport("cairn")] private static extern Workspace cairn_evaluation_new();
+        [DllImport("cairn")] private static extern int cairn_evaluation_begin(Workspace evaluation, Rules.Handle rules, byte[] on);
+        [DllImport("cairn")] private static extern void cairn_evaluation_free(IntPtr evaluation);
+    }
+
+    // Copies results out of the library's memory.
+    internal sealed class ResultReader
+    {
+        // Texts of one version, by where they lie: an evaluation makes no string twice.
+        private readonly Dictionary<long, string> texts = new Dictionary<long, string>();
+
+        internal void Clear() { texts.Clear(); }
+
+        // A text of the version, which stays where it is.
+        internal string Known(Rules.NativeText text)
+        {
+            if (text.Length == UIntPtr.Zero) return "";
+            long place = text.Data.ToInt64() ^ (long)text.Length << 48;
+            if (!texts.TryGetValue(place, out string known)) texts[place] = known = Rules.Read(text);
+            return known;
+        }
+
+        // The structures of cairn.h, by their offsets: reading them one by one makes no garbage.
+        private static Rules.NativeText TextAt(IntPtr at, int offset)
+        {
+            return new Rules.NativeText
+            {
+                Data = Marshal.ReadIntPtr(at, offset),
+                Length = (UIntPtr)(ulong)Marshal.ReadInt64(at, offset + 8),
+            };
+        }
+        private string[] Texts(IntPtr first, UIntPtr count)
+        {
+            var all = new string[(int)count];
+            for (int at = 0; at < all.Length; at++) all[at] = Known(TextAt(first, at * 16));
+            return all;
+        }
+        private Value[] Values(IntPtr first, long count)
+        {
+            var all = new Value[count];
+            for (int at = 0; at < all.Length; at++)
+            {
+                IntPtr value = first + at * 48;
+                all[at] = new Value(Known(TextAt(value, 0)), (Kind)Marshal.ReadInt32(value, 16), Marshal.ReadInt64(value, 24), Known(TextAt(value, 32)));
+            }
+            return all;
+        }
+        private Drop[] Drops(IntPtr first, long count)
+        {
+            var all = new Drop[count];
+            for (int at = 0; at < all.Length; at++)
+            {
+                IntPtr drop = first + at * 24;
+                all[at] = new Drop(Known(TextAt(drop, 0)), unchecked((uint)Marshal.ReadInt32(drop, 16)));
+            }
+            return all;
+        }
+        internal Answer Take(Rules.NativeAnswer answer, ulong seed, IList<Miss> misses)
+        {
+            var outcomes = new Outcome[(int)answer.OutcomeCount];
+            for (int at = 0; at < outcomes.Length; at++)
+            {
+                IntPtr outcome = answer.Outcomes + at * 72;
+                outcomes[at] = new Outcome(
+                    Known(TextAt(outcome, 0)),
+                    Known(TextAt(outcome, 16)),
+                    Marshal.ReadByte(outcome, 32) != 0,
+                    Values(Marshal.ReadIntPtr(outcome, 40), Marshal.ReadInt64(outcome, 48)),
+                    Drops(Marshal.ReadIntPtr(outcome, 56), Marshal.ReadInt64(outcome, 64)));
+            }
+            if (misses != null)
+            {
+                misses.Clear();
+                for (int at = 0; at < (int)answer.MissesCount; at++)
+                {
+                    IntPtr miss = answer.Misses + at * 40;
+                    misses.Add(new Miss(Rules.Read(TextAt(miss, 0)), Rules.Read(TextAt(miss, 16)), unchecked((uint)Marshal.ReadInt32(miss, 32))));
+                }
+            }
+            return new Answer(
+                Texts(answer.Fired, answer.FiredCount),
+                Texts(answer.Off, answer.OffCount),
+                outcomes,
+                Drops(answer.Drops, (long)answer.DropCount),
+                seed);
         }
     }
 

@@ -185,6 +185,11 @@ fn csharp_passes_shared_cases() -> Result<()> {
     compile.args(["-langversion:7.2", "-warn:4", "-warnaserror", "-out:driver.exe"]);
     compile.args(["Driver.cs", "ContentDriver.cs", "Contract.cs", "Cases.cs", "Earlier.cs"]);
     run(compile.arg(package.join("Cairn.cs")))?;
+    project.write("Old.cs", "class Old { void F(Cairn.Rules rules) { rules.Decide(); } }")?;
+    let mut old = project.command(compile.get_program())?;
+    let old = old.args(["-target:library", "-reference:driver.exe", "Old.cs"]).output()?;
+    let errors = String::from_utf8(old.stderr)?;
+    ensure!(!old.status.success() && errors.contains("on the result of Begin"), "{errors}");
     let mono = program("CAIRN_MONO", "mono", "mono")?;
     // Mono loads native libraries from the executable's directory.
     std::fs::copy(package.join("libcairn.so"), project.path().join("libcairn.so"))?;

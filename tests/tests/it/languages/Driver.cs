@@ -2,6 +2,7 @@
 using System;
 using System.Collections.Generic;
 using System.Linq;
+using System.Text.RegularExpressions;
 using Cairn;
 using Cairn.Generated.Cases;
 
@@ -20,7 +21,7 @@ public static class Driver
 
     private static string Missed(IList<Miss> misses)
     {
-        string all = string.Concat(misses.Select(one => " " + one.Table + "." + one.Entry + "=" + one.Count));
+        string all = string.Concat((misses ?? new Miss[0]).Select(one => " " + one.Table + "." + one.Entry + "=" + one.Count));
         return all == "" ? "" : " ; pity" + all;
     }
 
@@ -42,29 +43,85 @@ public static class Driver
         return all + Missed(misses);
     }
 
-    private static string Boss(Rules rules, IDictionary<string, string> words, IList<Miss> misses)
+    private static ulong? Number(IDictionary<string, string> words, string name)
     {
-        var context = new BossKillContext();
-        context.Seed(ulong.Parse(words["seed"]));
-        context.Player(ulong.Parse(words["player"]));
-        bool fits = context.NowMs(long.Parse(words["now"]));
-        if (words.ContainsKey("level")) fits &= context.SetLevel(long.Parse(words["level"]));
-        if (words.ContainsKey("zone")) fits &= context.SetZone((Zone)ushort.Parse(words["zone"]));
-        if (words.ContainsKey("first")) fits &= context.SetFirst(words["first"] == "1");
-        if (words.ContainsKey("took")) fits &= context.SetTook(long.Parse(words["took"]));
-        if (words.ContainsKey("share")) fits &= context.SetShare(long.Parse(words["share"]));
-        if (words.ContainsKey("born")) fits &= context.SetBorn(long.Parse(words["born"]));
-        return fits ? Decided(rules.Eval(context.Bytes(), misses), misses) : "refused";
+        return words.TryGetValue(name, out string word) ? ulong.Parse(word) : (ulong?)null;
     }
 
-    private static void Begin(Rules rules, string on, IDictionary<string, string> words)
+    // Null if a field is out of range or not set.
+    private static byte[] Generated(string on, IDictionary<string, string> words, ulong? seed)
     {
-        rules.Begin(on, long.Parse(words["now"]), ulong.Parse(words["seed"]), ulong.Parse(words["player"]));
+        bool fits = true;
+        Action<string, Func<long, bool>> set = (name, setter) => fits &= !words.ContainsKey(name) || setter(long.Parse(words[name]));
+        Action<Action<ulong>, ulong?> pass = (setter, value) => { if (value != null) setter(value.Value); };
+        Action<string, Action<bool>> active = (name, setter) => pass(value => setter(value == 1), Number(words, "active." + name));
+        Action<Action<ulong>, Action<ulong>, Func<long, bool>> head = (setSeed, setPlayer, setNow) =>
+        {
+            pass(setSeed, seed);
+            pass(setPlayer, Number(words, "player"));
+            set("now", setNow);
+        };
+        if (on == RedeemContext.TriggerName)
+        {
+            var redeem = new RedeemContext();
+            head(redeem.Seed, redeem.Player, redeem.NowMs);
+            pass(redeem.RatePresents, Number(words, "rate.presents"));
+            return fits ? redeem.Bytes() : null;
+        }
+        if (on == LoginContext.TriggerName)
+        {
+            var login = new LoginContext();
+            head(login.Seed, login.Player, login.NowMs);
+            pass(login.RateLogins, Number(words, "rate.logins"));
+            active("bell", login.ActiveBell);
+            active("night_hunt", login.ActiveNightHunt);
+            return fits ? login.Bytes() : null;
+        }
+        var boss = new BossKillContext();
+        head(boss.Seed, boss.Player, boss.NowMs);
+        set("level", boss.SetLevel);
+        set("zone", raw => boss.SetZone((Zone)raw));
+        set("first", raw => boss.SetFirst(raw == 1));
+        set("took", boss.SetTook);
+        set("share", boss.SetShare);
+        set("born", boss.SetBorn);
+        return fits ? boss.Bytes() : null;
+    }
+
+    private static Evaluation Begin(Rules rules, string on, IDictionary<string, string> words, ulong? seed)
+    {
+        long nowMs = words.TryGetValue("now", out string now) ? long.Parse(now) : 0;
+        Evaluation evaluation = rules.Begin(on, nowMs, seed, Number(words, "player"));
         foreach (var word in words)
         {
-            if (word.Key.StartsWith("rate.")) rules.Rate(word.Key.Substring(5), uint.Parse(word.Value));
-            else if (word.Key.StartsWith("active.")) rules.Active(word.Key.Substring(7), word.Value == "1");
-            else if (!new[] { "now", "seed", "player", "count", "on" }.Contains(word.Key)) rules.Set(word.Key, long.Parse(word.Value));
+            if (word.Key.StartsWith("rate.")) evaluation.Rate(word.Key.Substring(5), uint.Parse(word.Value));
+            else if (word.Key.StartsWith("active.")) evaluation.Active(word.Key.Substring(7), word.Value == "1");
+            else if (word.Key == "share") evaluation.SetDecimal(word.Key, long.Parse(word.Value) / 1000000m);
+            else if (!new[] { "now", "seed", "player", "count", "on", "pity" }.Contains(word.Key)) evaluation.Set(word.Key, long.Parse(word.Value));
+        }
+        return evaluation;
+    }
+
+    // Answers an evaluation or a roll, also one that omits inputs.
+    private static string Ask(IDictionary<string, string> words, IList<Miss> misses, Func<Answer, IList<Miss>, string> show, Func<ulong?, IList<Miss>, Answer> call)
+    {
+        Func<ulong?, Tuple<ulong, string>> run = seed =>
+        {
+            List<Miss> copy = words.ContainsKey("pity") ? null : misses.ToList();
+            Answer answer = call(seed, copy);
+            return Tuple.Create(answer.Seed, show(answer, copy));
+        };
+        try
+        {
+            ulong? given = Number(words, "seed");
+            Tuple<ulong, string> first = run(given);
+            if (given != null) return first.Item1 == given ? first.Item2 : "another seed";
+            return run(null).Item1 != first.Item1 && run(first.Item1).Equals(first) ? "fresh" : "not fresh";
+        }
+        catch (CairnException error)
+        {
+            Match omitted = Regex.Match(error.Message, "needs (?:the counter )?`([^`]+)`");
+            return omitted.Success ? "omitted " + omitted.Groups[1].Value : "refused";
         }
     }
 
@@ -127,19 +184,20 @@ public static class Driver
         if (kind == "roll")
         {
             uint count = uint.Parse(words["count"]);
-            if (words.ContainsKey("on")) Begin(rules, words["on"], words);
-            Answer rolled = words.ContainsKey("on")
-                ? rules.RollBegun(what, count, misses)
-                : rules.Roll(what, count, ulong.Parse(words["seed"]), misses);
-            return "loot=" + Fallen(rolled.Drops) + Missed(misses);
+            return Ask(words, misses, (rolled, pity) => "loot=" + Fallen(rolled.Drops) + Missed(pity), (seed, pity) => words.ContainsKey("on")
+                ? Begin(rules, words["on"], words, seed).RollBegun(what, count, pity)
+                : rules.Roll(what, count, seed, pity));
         }
         if (kind != "eval")
         {
             using (Content content = rules.Pin()) return ContentDriver.Answer(content, kind, what, words);
         }
-        if (what == BossKillContext.TriggerName) return Boss(rules, words, misses);
-        Begin(rules, what, words);
-        return Decided(rules.Decide(misses), misses);
+        string byName = Ask(words, misses, Decided, (seed, pity) => Begin(rules, what, words, seed).Decide(pity));
+        if (!new[] { BossKillContext.TriggerName, LoginContext.TriggerName, RedeemContext.TriggerName }.Contains(what)) return byName;
+        // Generated code has no setter for the unknown names that these asks may have.
+        if (byName == "refused" && what != BossKillContext.TriggerName) return byName;
+        string generated = Ask(words, misses, Decided, (seed, pity) => rules.Eval(Generated(what, words, seed), pity));
+        return generated == byName ? byName : "generated code answers " + generated;
     }
 
     public static int Main(string[] arguments)
@@ -156,7 +214,7 @@ public static class Driver
             {
                 string[] name = word[0].Split('.');
                 if (word[0] == "at") place = word[1];
-                else if (name[0] == "pity") misses.Add(new Miss(name[1], name[2], uint.Parse(word[1])));
+                else if (word[0].StartsWith("pity.")) misses.Add(new Miss(name[1], name[2], uint.Parse(word[1])));
                 else words[word[0]] = word[1];
             }
             if (!places.TryGetValue(place, out Rules rules))

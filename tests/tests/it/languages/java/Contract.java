@@ -1,4 +1,5 @@
 import cairn.game.CairnException;
+import cairn.game.Evaluation;
 import cairn.game.EventConsumer;
 import cairn.game.EventPublisher;
 import cairn.game.Rules;
@@ -13,105 +14,63 @@ import java.util.function.LongConsumer;
 
 /** The requests of contract.rs. Each caller passes its own number as the field {@code born}, which the rules return. */
 final class Contract {
-    private static Rules begin(Rules rules, long caller) {
+    private static Evaluation begin(Rules rules, long caller) {
         return rules.begin("boss_kill", 1, 1, 1).set("born", caller).set("level", 10).set("zone", "crypt");
     }
 
-    private static void decide(Rules rules, long caller) {
-        rules.set("first", false);
-        rules.set("took", 0);
-        rules.set("share", 0);
-        Safety.equal(caller, rules.decide().outcomes().getFirst().raw("born").getAsLong());
+    private static Evaluation complete(Evaluation evaluation) {
+        return evaluation.set("first", false).set("took", 0).setDecimal("share", BigDecimal.ONE);
     }
 
-    private static void elsewhere(Runnable work) {
-        CompletableFuture.runAsync(work, Thread.ofPlatform()::start).join();
-    }
-
-    private static void oneCaller(Rules rules) {
-        Safety.thrown(CairnException.class, rules::decide);
-        begin(rules, 1);
-        Safety.thrown(CairnException.class, () -> rules.set("level", 101));
-        elsewhere(() -> decide(rules, 1));
-        decide(rules.set("born", 2), 2);
-        elsewhere(() -> begin(rules, 3));
-        decide(rules, 3);
-        Safety.thrown(CairnException.class, () -> rules.begin("nobody", 1, 1, 1));
-        Safety.thrown(CairnException.class, rules::decide);
-    }
-
-    private static void interleave(Rules rules) {
-        // A thread's own open evaluation wins over later ones of other threads, also if a call on those has failed.
-        begin(rules, 1);
-        Rules[] next = new Rules[1];
-        elsewhere(() -> next[0] = begin(rules, 2));
-        Safety.thrown(CairnException.class, () -> next[0].set("level", 101));
-        elsewhere(() -> decide(begin(rules, 9), 9));
-        decide(rules, 1);
-        decide(next[0], 2);
-
-        Rules first = begin(rules, 3);
-        Rules second = begin(rules, 4);
-        elsewhere(() -> Safety.thrown(CairnException.class, () -> rules.set("first", false)));
-        elsewhere(() -> decide(first, 3));
-        decide(second, 4);
-        decide(first, 3);
+    private static long paid(Evaluation evaluation, String name) {
+        return evaluation.decide(List.of()).outcomes().getFirst().raw(name).getAsLong();
     }
 
     /** Only a caller of level 50 or more can get cheese. */
-    private static boolean rollsCheese(Rules rules) {
-        var drops = rules.rollBegun("cellar", 100, List.of()).drops();
-        return drops.stream().anyMatch(drop -> drop.item().equals("cheese"));
+    private static boolean rollsCheese(Evaluation evaluation) {
+        return evaluation.rollBegun("cellar", 100).drops().stream().anyMatch(drop -> drop.item().equals("cheese"));
     }
 
-    private static void decideElsewhere(Rules rules, long level) {
-        elsewhere(() -> decide(begin(rules, level).set("level", level), level));
-    }
-
-    /** One thread decides, and another rolls. */
-    private static void rollAfterError(Rules rules) {
-        elsewhere(() -> Safety.thrown(CairnException.class, () -> begin(rules, 1).set("level", 101)));
-        for (long level : List.of(10, 60, 10, 60)) {
-            decideElsewhere(rules, level);
-            elsewhere(() -> {
-                Safety.equal(level == 60, rollsCheese(rules));
-                // The owner of the failed evaluation may be correcting it.
-                Safety.thrown(CairnException.class, level == 10 ? () -> rules.set("level", 100) : rules::decide);
-                Safety.equal(level == 60, rollsCheese(rules));
-            });
-        }
-        // A thread that has rolled one evaluation must not get the next.
-        rollsCheese(rules);
-        decideElsewhere(rules, 10);
-        Safety.thrown(CairnException.class, () -> rollsCheese(rules));
-    }
-
-    /** The owner of a corrected evaluation may still roll it. */
-    private static void rollAfterCorrection(Rules rules) {
-        elsewhere(() -> {
-            Safety.thrown(CairnException.class, () -> begin(rules, 1).set("level", 101));
-            rules.set("level", 3);
-        });
-        decideElsewhere(rules, 60);
-        decideElsewhere(rules, 60);
-        Safety.thrown(CairnException.class, () -> rollsCheese(rules));
-    }
-
-    private static long sharePaid(Rules view) {
-        return view.decide().outcomes().getFirst().raw("share").getAsLong();
+    private static void catchErrors(Rules rules) {
+        Safety.thrown(CairnException.class, () -> rules.begin("nobody"));
+        Evaluation failed = complete(rules.begin("boss_kill").set("born", 1).set("zone", "crypt"));
+        Safety.thrown(CairnException.class, () -> failed.set("level", 101));
+        Evaluation other = CompletableFuture.supplyAsync(() -> complete(begin(rules, 2).set("level", 60))).join();
+        Safety.thrown(CairnException.class, () -> rules.begin("nobody"));
+        Safety.thrown(CairnException.class, () -> other.set("level", 101));
+        Safety.thrown(CairnException.class, () -> rollsCheese(failed));
+        Safety.equal(true, rollsCheese(other.seed(9)));
+        Safety.equal(false, rollsCheese(failed.set("level", 3)));
+        Safety.equal(9L, other.decide(List.of()).seed());
     }
 
     private static void setDecimal(Rules rules) {
-        Rules view = begin(rules, 1).set("first", false).set("took", 0);
-        Safety.equal(sharePaid(view.set("share", 1_000_000)), sharePaid(view.setDecimal("share", BigDecimal.ONE)));
-        Safety.thrown(CairnException.class, () -> view.setDecimal("share", new BigDecimal("0.0000001")));
+        Evaluation evaluation = complete(begin(rules, 1));
+        String message = Safety.thrown(CairnException.class, () -> evaluation.set("share", 1)).getMessage();
+        Safety.equal(true, message.contains("setDecimal"));
+        Safety.thrown(CairnException.class, () -> evaluation.setDecimal("share", new BigDecimal("0.0000001")));
+        Safety.equal(4_750_000L, paid(evaluation, "share"));
+        Safety.equal(2_375_000L, paid(evaluation.set("share", "0.5"), "share"));
     }
 
     private static void work(Rules rules, long caller) {
-        begin(rules, caller);
+        Evaluation evaluation = begin(rules, caller);
         Thread.yield();
-        decide(rules, caller);
+        Safety.equal(caller, paid(complete(evaluation), "born"));
         Safety.equal(Cases.Schema.HASH, rules.live().schema());
+    }
+
+    /** Collects garbage and updates, and counts the versions that are still held. */
+    private static int held(Rules rules) {
+        System.gc();
+        rules.update();
+        try {
+            var workspaces = Rules.class.getDeclaredField("workspaces");
+            workspaces.setAccessible(true);
+            return ((List<?>) workspaces.get(rules)).size();
+        } catch (ReflectiveOperationException error) {
+            throw new AssertionError(error);
+        }
     }
 
     /** Runs an action while two platform threads and two virtual ones repeat their work. */
@@ -136,48 +95,34 @@ final class Contract {
         workers.forEach(CompletableFuture::join);
     }
 
-    static String share(Rules rules) {
-        oneCaller(rules);
-        interleave(rules);
-        setDecimal(rules);
-        try (Rules fresh = rules.pinned()) {
-            rollAfterError(fresh);
-        }
-        try (Rules fresh = rules.pinned()) {
-            rollAfterCorrection(fresh);
-        }
-        try (Rules fresh = rules.pinned()) {
-            // This may be a second decision or a hand-over.
-            decide(begin(fresh, 1), 1);
-            elsewhere(() -> begin(fresh, 2));
-            Safety.thrown(CairnException.class, () -> decide(fresh, 1));
-        }
-        try (Rules fresh = rules.pinned()) {
-            // The owner of the first, which one thread has begun among others, must not get the answer of the last.
-            Rules slow = begin(fresh, 1);
-            decide(begin(fresh, 2), 2);
-            decide(begin(fresh, 3), 3);
-            elsewhere(() -> Safety.thrown(CairnException.class, fresh::decide));
-            decide(slow, 1);
-        }
+    private static void changeVersion(Rules rules) {
+        Evaluation earlier = complete(begin(rules, 5));
         try (Rules pin = rules.pinned()) {
-            begin(rules, 5);
-            begin(pin, 6);
             beside(caller -> work(caller == 1 ? pin : rules, caller), () -> {
                 Instant deadline = Instant.now().plusSeconds(60);
                 while (!rules.update() && Instant.now().isBefore(deadline)) {
                     Thread.yield();
                 }
             });
-            decide(rules, 5);
-            decide(pin, 6);
+            Safety.equal(4_750_000L, paid(complete(begin(pin, 6)), "share"));
         }
+        Safety.equal(1_500_000L, paid(complete(begin(rules, 7)), "share"));
+        Safety.equal(2, held(rules));
+        Safety.equal(4_750_000L, paid(earlier, "share"));
+    }
+
+    static String share(Rules rules) {
+        catchErrors(rules);
+        setDecimal(rules);
+        changeVersion(rules);
+        Safety.equal(1, held(rules));
         return "shared";
     }
 
     static void closeAtExit(Rules rules) {
         List<Runnable> closes = List.of(rules::close, rules.pinned()::close, rules.pin()::close,
                 EventPublisher.open()::close, EventConsumer.open("exiting")::close);
+        Evaluation unfinished = begin(rules, 5);
         LongConsumer work = caller -> {
             try {
                 work(rules, caller);
@@ -187,7 +132,8 @@ final class Contract {
         };
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             beside(work, () -> closes.forEach(Runnable::run));
-            Safety.thrown(IllegalStateException.class, rules::decide);
+            Safety.thrown(IllegalStateException.class, () -> rules.begin("login"));
+            Safety.thrown(IllegalStateException.class, unfinished::decide);
             System.out.println("closed");
         }));
     }

@@ -3,7 +3,9 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import cairn.game.Answer;
 import cairn.game.CairnException;
 import cairn.game.Content;
+import cairn.game.Context;
 import cairn.game.Drop;
+import cairn.game.Evaluation;
 import cairn.game.Miss;
 import cairn.game.Outcome;
 import cairn.game.Rules;
@@ -11,6 +13,7 @@ import cairn.game.Value;
 import cairn.generated.Cases;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.math.BigDecimal;
 import java.net.URLDecoder;
 import java.nio.file.Path;
 import java.util.ArrayList;
@@ -20,6 +23,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.StringJoiner;
+import java.util.function.Function;
+import java.util.function.LongConsumer;
+import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
@@ -69,31 +75,90 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
         return all + pity(answer);
     }
 
-    private Rules begin(String on) {
-        rules.begin(on, number("now"), number("seed"), number("player"));
+    private void pass(String name, LongConsumer setter) {
+        if (words.containsKey(name)) {
+            setter.accept(number(name));
+        }
+    }
+
+    private Evaluation begin(String on) {
+        Evaluation evaluation = rules.begin(on);
         for (String name : words.keySet()) {
-            if (name.startsWith("rate.")) {
-                rules.rate(name.substring(5), (int) number(name));
-            } else if (name.startsWith("active.")) {
-                rules.active(name.substring(7), number(name) == 1);
-            } else if (!Set.of("now", "seed", "player", "count", "on").contains(name)) {
-                rules.set(name, number(name));
+            switch (name) {
+                case "count", "on" -> {}
+                case "now" -> evaluation.nowMs(number(name));
+                case "seed" -> evaluation.seed(number(name));
+                case "player" -> evaluation.player(number(name));
+                case "share" -> evaluation.setDecimal(name, BigDecimal.valueOf(number(name), 6));
+                case String _ when name.startsWith("rate.") -> evaluation.rate(name.substring(5), (int) number(name));
+                case String _ when name.startsWith("active.") -> evaluation.active(name.substring(7), number(name) == 1);
+                default -> evaluation.set(name, number(name));
             }
         }
-        return rules;
+        return evaluation;
+    }
+
+    private void passHead(LongConsumer nowMs, LongConsumer seed, LongConsumer player) {
+        pass("now", nowMs);
+        pass("seed", seed);
+        pass("player", player);
+    }
+
+    private Context generated() {
+        if (what.equals(Cases.RedeemContext.TRIGGER)) {
+            var redeem = new Cases.RedeemContext();
+            passHead(redeem::nowMs, redeem::seed, redeem::player);
+            pass("rate.presents", redeem::ratePresents);
+            return redeem;
+        }
+        if (what.equals(Cases.LoginContext.TRIGGER)) {
+            var login = new Cases.LoginContext();
+            passHead(login::nowMs, login::seed, login::player);
+            pass("rate.logins", login::rateLogins);
+            pass("active.bell", raw -> login.activeBell(raw == 1));
+            pass("active.night_hunt", raw -> login.activeNightHunt(raw == 1));
+            return login;
+        }
+        var boss = new Cases.BossKillContext()
+                .setLevel(number("level")).setZone(Cases.Zone.values()[(int) number("zone")])
+                .setFirst(number("first") == 1).setTook(number("took"))
+                .setShare(number("share")).setBorn(number("born"));
+        passHead(boss::nowMs, boss::seed, boss::player);
+        return boss;
+    }
+
+    /** Answers an evaluation or a roll, also one that omits inputs. */
+    private String ask(Function<Driver, Answer> call, Function<Answer, String> show) {
+        try {
+            Answer first = call.apply(this);
+            if (words.containsKey("seed")) {
+                Safety.equal(number("seed"), first.seed());
+                return show.apply(first);
+            }
+            var replay = new Driver(rules, what, new HashMap<>(words), misses);
+            replay.words.put("seed", Long.toString(first.seed()));
+            return call.apply(this).seed() != first.seed() && call.apply(replay).equals(first) ? "fresh" : "not fresh";
+        } catch (CairnException error) {
+            var omitted = Pattern.compile("needs (?:the counter )?`([^`]+)`").matcher(error.getMessage());
+            return omitted.find() ? "omitted " + omitted.group(1) : "refused";
+        }
     }
 
     private String eval() {
-        Answer answer = begin(what).decide(misses);
-        if (what.equals(Cases.BossKillContext.TRIGGER)) {
-            var context = new Cases.BossKillContext()
-                    .nowMs(number("now")).seed(number("seed")).player(number("player"))
-                    .setLevel(number("level")).setZone(Cases.Zone.values()[(int) number("zone")])
-                    .setFirst(number("first") == 1).setTook(number("took"))
-                    .setShare(number("share")).setBorn(number("born"));
-            Safety.equal(answer, rules.eval(context, misses));
+        String byName = ask(driver -> driver.begin(what).decide(misses), Driver::show);
+        var generated = Set.of(Cases.BossKillContext.TRIGGER, Cases.LoginContext.TRIGGER, Cases.RedeemContext.TRIGGER);
+        if (!byName.equals("refused") && generated.contains(what)) {
+            Safety.equal(byName, ask(driver -> rules.eval(driver.generated(), misses), Driver::show));
         }
-        return show(answer);
+        return byName;
+    }
+
+    private Answer roll() {
+        int count = (int) number("count");
+        if (words.containsKey("on")) {
+            return begin(words.get("on")).rollBegun(what, count, misses);
+        }
+        return words.containsKey("seed") ? rules.roll(what, count, number("seed"), misses) : rules.roll(what, count, misses);
     }
 
     private String answer(String kind) {
@@ -155,10 +220,7 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
                     return ContentDriver.show(cell.value()) + " variant=" + cell.variant();
                 }
             case "roll":
-                Answer rolled = words.containsKey("on")
-                        ? begin(words.get("on")).rollBegun(what, (int) number("count"), misses)
-                        : rules.roll(what, (int) number("count"), number("seed"), misses);
-                return loot(rolled.drops()) + pity(rolled);
+                return ask(Driver::roll, rolled -> loot(rolled.drops()) + pity(rolled));
             default:
                 try (Content content = rules.pin()) {
                     return ContentDriver.answer(content, kind, what, words);
@@ -174,7 +236,7 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
             var misses = new ArrayList<Miss>();
             Stream.of(all).skip(2).map(word -> word.split("=", 2)).forEach(pair -> {
                 String[] name = pair[0].split("\\.");
-                if (name[0].equals("pity")) {
+                if (pair[0].startsWith("pity.")) {
                     misses.add(new Miss(name[1], name[2], Integer.parseUnsignedInt(pair[1])));
                 } else {
                     words.put(pair[0], pair[1]);
@@ -195,7 +257,8 @@ record Driver(Rules rules, String what, Map<String, String> words, List<Miss> mi
                 return;
             }
             try {
-                System.out.println(new Driver(rules, all[1], words, misses).answer(all[0]));
+                List<Miss> pity = words.remove("pity") == null ? misses : null;
+                System.out.println(new Driver(rules, all[1], words, pity).answer(all[0]));
             } catch (CairnException _) {
                 System.out.println("refused");
             }

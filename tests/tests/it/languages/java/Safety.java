@@ -2,6 +2,7 @@ import cairn.game.Answer;
 import cairn.game.CairnException;
 import cairn.game.Cell;
 import cairn.game.Content;
+import cairn.game.Evaluation;
 import cairn.game.Event;
 import cairn.game.EventConsumer;
 import cairn.game.EventPublisher;
@@ -77,11 +78,13 @@ final class Safety {
             equal(false, rules.tick());
             fails(Status.REFUSED, "NUL", () -> rules.param("coins\0more"));
             fails(Status.REFUSED, "missing", () -> rules.param(null));
-            fails(Status.REFUSED, "-1", () -> rules.roll("chest", -1, 0, List.of()));
+            fails(Status.REFUSED, "-1", () -> rules.roll("gems", -1, 0, List.of()));
             fails(Status.REFUSED, "`zone` is not set", () -> rules.eval(new Cases.BossKillContext().setLevel(1)));
             fails(Status.REFUSED, "101, expected 1 to 100", () -> new Cases.BossKillContext().setLevel(101));
-            rules.begin("boss_kill", 0, -1, new UUID(1, 2)).set("first", true).set("zone", "crypt");
-            fails(Status.REFUSED, "moon", () -> rules.set("zone", "moon"));
+            Evaluation kill = rules.begin("boss_kill", 0, -1, new UUID(1, 2)).set("first", true).set("zone", "crypt");
+            fails(Status.REFUSED, "moon", () -> kill.set("zone", "moon"));
+            // The time 0 is the clock, by which the offer has ended.
+            equal(List.of("present"), rules.begin("redeem", 0, 0, 0).rate("presents", 0).decide().fired());
         }
     }
 
@@ -114,13 +117,14 @@ final class Safety {
                 var cairn = new ProcessBuilder("bin/cairn", command, "night_luck", "--reason", "test");
                 equal(0, cairn.inheritIO().start().waitFor());
                 Instant deadline = Instant.now().plus(TIMEOUT);
-                rules.begin("login", 0, 0, 0);
+                Evaluation login = rules.begin("login").player(7).rate("logins", 0);
                 while (!rules.tick()) {
                     equal(true, Instant.now().isBefore(deadline));
                     Thread.yield();
                 }
-                equal(command.equals("kill"), rules.eval(new Cases.LoginContext()).off().contains("night_luck"));
-                equal(command.equals("kill"), rules.decide().off().contains("night_luck"));
+                var context = new Cases.LoginContext().player(7).rateLogins(0);
+                equal(command.equals("kill"), rules.eval(context).off().contains("night_luck"));
+                equal(command.equals("kill"), login.decide().off().contains("night_luck"));
             }
         }
     }
@@ -128,7 +132,7 @@ final class Safety {
     /** The list runs inside the call, so the overlap does not depend on timing. */
     private static void closeDuringACall(String channel) {
         Rules rules = Rules.open(GAMES, channel);
-        Answer expected = rules.roll("chest", 3, 7, List.of());
+        Answer expected = rules.roll("gems", 3, 7, List.of());
         List<Miss> closing = new AbstractList<>() {
             @Override
             public int size() {
@@ -141,7 +145,7 @@ final class Safety {
                 throw new IndexOutOfBoundsException(index);
             }
         };
-        equal(expected, rules.roll("chest", 3, 7, closing));
+        equal(expected, rules.roll("gems", 3, 7, closing));
         thrown(IllegalStateException.class, rules::tick);
         rules.close();
     }

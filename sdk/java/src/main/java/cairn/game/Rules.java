@@ -12,12 +12,12 @@ import java.lang.foreign.FunctionDescriptor;
 import java.lang.foreign.MemorySegment;
 import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
-import java.math.BigDecimal;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.OptionalLong;
 import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Function;
 
@@ -26,16 +26,16 @@ import java.util.function.Function;
  * To evaluate in parallel, open one for each thread.
  *
  * {@snippet :
- * Rules rules = Rules.open(games, "my_game/prod", new Rules.Options().zone(Rules.HOST).shard(Rules.HOST));
+ * Rules rules = Rules.open(games, "my_game/prod");
  * rules.update(); // Once a frame.
- * Answer answer = rules.begin("wave_start", nowMs, seed, player).set("players", 4).decide();
+ * Answer answer = rules.begin("wave_start").player(player).set("players", 4).decide();
  * }
  *
  * <p>A failed call throws {@link CairnException}, and a call after {@link #close} throws
  * {@link IllegalStateException}. Every {@code long} is a valid seed or player id.
  */
 public final class Rules implements AutoCloseable {
-    /** In place of a zone or shard, selects that of the host's agent. */
+    /** The zone or shard of the host's agent, which is the default. */
     public static final String HOST = "@host";
 
     /** Linked on first use, so that {@link Rules#playerId(UUID)} works without the library. */
@@ -58,18 +58,10 @@ public final class Rules implements AutoCloseable {
         static final MethodHandle PARAM =
                 Native.function("cairn_param_for", ADDRESS, ADDRESS, JAVA_LONG, JAVA_LONG, ADDRESS, ADDRESS);
         static final MethodHandle EVAL =
-                Native.function("cairn_eval", ADDRESS, ADDRESS, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS);
-        static final MethodHandle BEGIN =
-                Native.function("cairn_begin", ADDRESS, ADDRESS, JAVA_LONG, JAVA_LONG, JAVA_LONG);
-        static final MethodHandle SET = Native.function("cairn_set", ADDRESS, ADDRESS, JAVA_LONG);
-        static final MethodHandle SET_TEXT = Native.function("cairn_set_text", ADDRESS, ADDRESS, ADDRESS);
-        static final MethodHandle RATE = Native.function("cairn_rate", ADDRESS, ADDRESS, JAVA_INT);
-        static final MethodHandle ACTIVE = Native.function("cairn_active", ADDRESS, ADDRESS, JAVA_BOOLEAN);
-        static final MethodHandle DECIDE = Native.function("cairn_decide", ADDRESS, ADDRESS, JAVA_LONG, ADDRESS);
+                Native.function("cairn_evaluate", ADDRESS, ADDRESS, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS, ADDRESS);
         static final MethodHandle ROLL =
                 Native.function("cairn_roll", ADDRESS, ADDRESS, JAVA_INT, JAVA_LONG, ADDRESS, JAVA_LONG, ADDRESS);
-        static final MethodHandle ROLL_BEGUN =
-                Native.function("cairn_roll_begun", ADDRESS, ADDRESS, JAVA_INT, ADDRESS, JAVA_LONG, ADDRESS);
+        static final MethodHandle FRESH_SEED = Native.link("cairn_fresh_seed", FunctionDescriptor.of(JAVA_LONG));
     }
 
     /** The optional settings of {@link Rules#open(Path, String, Options)}. */
@@ -78,16 +70,16 @@ public final class Rules implements AutoCloseable {
         private String shard;
         private String bundle;
 
-        /** Starts without a zone, a shard or a bundle. */
+        /** Starts with the agent's zone and shard, and without a bundle. */
         public Options() {}
 
-        /** Selects the parameter overrides of a zone. {@link Rules#HOST} is the agent's own. */
+        /** Selects the parameter overrides of another zone than the agent's. */
         public Options zone(String zone) {
             this.zone = zone;
             return this;
         }
 
-        /** Selects the parameter overrides of a shard. {@link Rules#HOST} is the agent's own. */
+        /** Selects the parameter overrides of another shard than the agent's. */
         public Options shard(String shard) {
             this.shard = shard;
             return this;
@@ -102,25 +94,15 @@ public final class Rules implements AutoCloseable {
 
     private final Handle handle;
     /** One flag, shared with the destructor, which must not refer to this object. */
-    private final boolean[] finished;
-    /** Held during a call, and until its result is copied. */
-    private final ReentrantLock lock;
-    private final Drafts drafts;
-    /** The evaluation for which {@code begin} returned this object; otherwise null. */
-    private Drafts.Draft bound;
-
-    private Rules(Rules rules, Drafts.Draft draft) {
-        handle = rules.handle;
-        finished = rules.finished;
-        lock = rules.lock;
-        drafts = rules.drafts;
-        bound = draft;
-    }
+    private final boolean[] finished = new boolean[1];
+    /** Held during a call, also on an evaluation, and until its result is copied. */
+    private final ReentrantLock lock = new ReentrantLock();
+    /** The workspace of the version in effect, from its first {@code begin}. */
+    private Workspace workspace;
+    /** That one, and the earlier ones that may be in use. {@link #close} reads it without the lock. */
+    private final List<Workspace> workspaces = new CopyOnWriteArrayList<>();
 
     private Rules(Handle.Command open) {
-        finished = new boolean[1];
-        lock = new ReentrantLock();
-        drafts = new Drafts();
         MethodHandle isFinished =
                 MethodHandles.insertArguments(MethodHandles.arrayElementGetter(boolean[].class), 0, finished, 0);
         handle = new Handle("Rules", MethodHandles.guardWithTest(isFinished, C.CLOSE, C.RELEASE), true, open);
@@ -240,99 +222,81 @@ public final class Rules implements AutoCloseable {
         });
     }
 
-    /** Evaluates the rules on a generated context. */
+    /** Evaluates the rules on a generated context. Loot that has pity is refused. */
     public Answer eval(Context context) {
-        return eval(context, List.of());
+        return eval(context, null);
     }
 
-    /** Evaluates the rules on a generated context, with the player's pity counters. */
+    /** Evaluates the rules on a generated context, with the player's pity counters, which are empty at first. */
     public Answer eval(Context context, List<Miss> misses) {
         byte[] bytes = context.bytes();
-        return answer(misses, (rules, arena, pity, pityCount, out) -> (int) C.EVAL.invokeExact(
-                rules, arena.allocateFrom(JAVA_BYTE, bytes), (long) bytes.length, pity, pityCount, out));
+        return locked((rules, arena) -> Answer.of(arena, misses, (pity, pityCount, out, seedOut) -> (int)
+                C.EVAL.invokeExact(
+                        rules, arena.allocateFrom(JAVA_BYTE, bytes), (long) bytes.length, pity, pityCount, out, seedOut)));
     }
 
-    /**
-     * Begins an evaluation by name, of a trigger or of {@code timer.NAME}, at a time in milliseconds since 1970.
-     * Set every field next, then call {@link #decide()}, which uses the version that is then in effect.
-     *
-     * <p>The result is a view of these rules that continues this evaluation, on any thread and beside any others.
-     * Use it in asynchronous tasks, and to decide again on shared rules. Calls on the original object continue the
-     * calling thread's evaluation or, with a single caller, the latest one. Closing either object closes both.
-     */
-    public Rules begin(String on, long nowMs, long seed, long player) {
-        Handle.Command begin =
-                (rules, arena) -> (int) C.BEGIN.invokeExact(rules, Native.string(arena, on), nowMs, seed, player);
-        return locked((rules, arena) -> {
-            bound = null;
-            return new Rules(this, drafts.begin(begin, rules, arena));
-        });
+    /** Begins an evaluation by name, of a trigger or of {@code timer.NAME}, on the version in effect. */
+    public Evaluation begin(String on) {
+        return begin(on, _ -> 0);
+    }
+
+    /** Begins an evaluation with a time in milliseconds since 1970 (0 for the clock), a seed and a player. */
+    public Evaluation begin(String on, long nowMs, long seed, long player) {
+        return begin(on, Evaluation.head(nowMs, seed, player));
     }
 
     /** Begins an evaluation for a player with a UUID; see {@link #playerId(UUID)}. */
-    public Rules begin(String on, long nowMs, long seed, UUID player) {
+    public Evaluation begin(String on, long nowMs, long seed, UUID player) {
         return begin(on, nowMs, seed, playerId(player));
     }
 
+    private Evaluation begin(String on, Evaluation.Head head) {
+        return locked((rules, arena) -> {
+            if (workspace == null || !workspace.isCurrent(rules)) {
+                follow(true);
+                workspace = new Workspace(lock, rules, Native.string(arena, on));
+                workspaces.add(workspace);
+            }
+            return new Evaluation(this, workspace, on, head);
+        });
+    }
+
     /**
-     * Sets a field to a raw value: an integer, milliseconds or an enum index. For a decimal, 2 means 0.000002: use
-     * {@link #setDecimal}.
+     * Rolls a loot table {@code count} times, with a fresh seed. A table with pity needs the player's misses, and one
+     * with conditional entries needs {@link Evaluation#rollBegun}.
      */
-    public Rules set(String field, long raw) {
-        return input(Drafts.Kind.FIELD, field, (rules, arena) ->
-                (int) C.SET.invokeExact(rules, Native.string(arena, field), raw));
+    public Answer roll(String table, int count) {
+        return roll(table, count, null);
     }
 
-    /** Sets a field of the type decimal to this number, which has at most six fractional digits. */
-    public Rules setDecimal(String field, BigDecimal value) {
-        return set(field, value.stripTrailingZeros().toPlainString());
+    /** Rolls a loot table with a fresh seed, and the player's pity counters. */
+    public Answer roll(String table, int count, List<Miss> misses) {
+        return roll(table, count, locked((_, _) -> (long) C.FRESH_SEED.invokeExact()), misses);
     }
 
-    /** Sets a field of the type bool. */
-    public Rules set(String field, boolean value) {
-        return set(field, Boolean.toString(value));
-    }
-
-    /** Sets a field from a string: {@code 12}, {@code 1.25}, {@code 1m30s}, {@code crypt}. */
-    public Rules set(String field, String text) {
-        return input(Drafts.Kind.FIELD, field, (rules, arena) ->
-                (int) C.SET_TEXT.invokeExact(rules, Native.string(arena, field), Native.string(arena, text)));
-    }
-
-    /** Sets a counter: how often its trigger occurred for the player within its window. */
-    public Rules rate(String counter, int count) {
-        return input(Drafts.Kind.COUNTER, counter, (rules, arena) ->
-                (int) C.RATE.invokeExact(rules, Native.string(arena, counter), Native.unsigned("count", count)));
-    }
-
-    /** Sets whether a timer is active, overriding its schedule. */
-    public Rules active(String timer, boolean active) {
-        return input(Drafts.Kind.TIMER, timer, (rules, arena) ->
-                (int) C.ACTIVE.invokeExact(rules, Native.string(arena, timer), active));
-    }
-
-    /** Evaluates the rules on the context started by {@code begin}. */
-    public Answer decide() {
-        return decide(List.of());
-    }
-
-    /** Evaluates the rules on the context started by {@code begin}, with the player's pity counters. */
-    public Answer decide(List<Miss> misses) {
-        return answerBegun(false, misses, (rules, _, pity, pityCount, out) ->
-                (int) C.DECIDE.invokeExact(rules, pity, pityCount, out));
-    }
-
-    /** Rolls a loot table {@code count} times, with the player's pity counters. Conditional entries are excluded. */
+    /** Rolls a loot table with this seed, and the player's pity counters or null. */
     public Answer roll(String table, int count, long seed, List<Miss> misses) {
-        return answer(misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL.invokeExact(
-                rules, Native.string(arena, table), Native.unsigned("count", count), seed, pity, pityCount, out));
+        return locked((rules, arena) -> Answer.of(arena, misses, (pity, pityCount, out, seedOut) -> {
+            seedOut.set(JAVA_LONG, 0, seed);
+            return (int) C.ROLL.invokeExact(
+                    rules, Native.string(arena, table), Native.unsigned("count", count), seed, pity, pityCount, out);
+        }));
     }
 
-    /** Rolls a loot table. The context started by {@code begin} gives the seed and decides conditional entries. */
-    public Answer rollBegun(String table, int count, List<Miss> misses) {
-        return answerBegun(true, misses, (rules, arena, pity, pityCount, out) -> (int) C.ROLL_BEGUN.invokeExact(
-                rules, Native.string(arena, table), Native.unsigned("count", count), pity, pityCount, out));
-    }
+    /** The compiler prints this name, as the upgrade step, for a call of an {@link Evaluation}'s method on the rules. */
+    private interface CallItOnTheResultOfBegin {}
+
+    private void set(CallItOnTheResultOfBegin step) {}
+
+    private void setDecimal(CallItOnTheResultOfBegin step) {}
+
+    private void rate(CallItOnTheResultOfBegin step) {}
+
+    private void active(CallItOnTheResultOfBegin step) {}
+
+    private void decide(CallItOnTheResultOfBegin step) {}
+
+    private void rollBegun(CallItOnTheResultOfBegin step) {}
 
     /**
      * Declares a web service, which is judged by its requests instead of its updates, and is idle while none is open.
@@ -353,11 +317,7 @@ public final class Rules implements AutoCloseable {
             MemorySegment changedOut = arena.allocate(JAVA_BOOLEAN);
             MemorySegment out = arena.allocate(ADDRESS);
             Native.check((int) C.REQUEST.invokeExact(rules, changedOut, out));
-            boolean changed = changedOut.get(JAVA_BOOLEAN, 0);
-            if (changed) {
-                drafts.unload();
-            }
-            return new RequestScope(out.get(ADDRESS, 0), changed);
+            return new RequestScope(out.get(ADDRESS, 0), follow(changedOut.get(JAVA_BOOLEAN, 0)));
         });
     }
 
@@ -382,12 +342,13 @@ public final class Rules implements AutoCloseable {
     }
 
     /**
-     * Releases the channel. Any thread or shutdown hook may call it, more than once. A running call completes, and
-     * answers and pinned content stay valid. It also runs after an exception, so health gates count a crash if the
-     * process then fails: see {@link #finish}.
+     * Releases the channel. Any thread or shutdown hook may call it, more than once. A running call completes,
+     * evaluations end, and answers and pinned content stay valid. It also runs after an exception, so health gates
+     * count a crash if the process then fails: see {@link #finish}.
      */
     @Override
     public void close() {
+        workspaces.forEach(Workspace::close);
         handle.close();
     }
 
@@ -408,23 +369,21 @@ public final class Rules implements AutoCloseable {
         return locked((rules, arena) -> {
             MemorySegment out = arena.allocate(JAVA_BOOLEAN);
             Native.check((int) function.invokeExact(rules, out));
-            boolean changed = out.get(JAVA_BOOLEAN, 0);
-            if (changed) {
-                drafts.unload();
+            return follow(out.get(JAVA_BOOLEAN, 0));
+        });
+    }
+
+    /** Retires the workspace after a change, and frees the retired ones that no evaluation needs. */
+    private boolean follow(boolean isChanged) {
+        if (isChanged) {
+            workspace = null;
+        }
+        for (int at = workspaces.size() - 1; at >= 0; at--) {
+            if (workspaces.get(at) != workspace && !workspaces.get(at).isLeased()) {
+                workspaces.remove(at).close();
             }
-            return changed;
-        });
-    }
-
-    private Drafts.Draft draft(boolean isRoll) {
-        return bound != null ? bound : drafts.find(isRoll);
-    }
-
-    private Rules input(Drafts.Kind kind, String name, Handle.Command set) {
-        return locked((rules, arena) -> {
-            drafts.set(draft(false), kind, name, set, rules, arena);
-            return this;
-        });
+        }
+        return isChanged;
     }
 
     private <T> T describe(MethodHandle function, int bytes, Function<MemorySegment, T> read) {
@@ -432,27 +391,6 @@ public final class Rules implements AutoCloseable {
             MemorySegment out = arena.allocate(bytes, Long.BYTES);
             Native.check((int) function.invokeExact(rules, out));
             return read.apply(out);
-        });
-    }
-
-    private interface Evaluation {
-        int apply(MemorySegment rules, Arena arena, MemorySegment pity, long pityCount, MemorySegment out)
-                throws Throwable;
-    }
-
-    private Answer answerBegun(boolean isRoll, List<Miss> misses, Evaluation evaluation) {
-        return answer(misses, (rules, arena, pity, pityCount, out) -> {
-            drafts.load(draft(isRoll), rules, arena);
-            return evaluation.apply(rules, arena, pity, pityCount, out);
-        });
-    }
-
-    private Answer answer(List<Miss> misses, Evaluation evaluation) {
-        return locked((rules, arena) -> {
-            MemorySegment pity = Miss.write(arena, misses);
-            MemorySegment out = arena.allocate(Answer.BYTES, Long.BYTES);
-            Native.check(evaluation.apply(rules, arena, pity, pity.byteSize() / Miss.BYTES, out));
-            return Answer.read(out);
         });
     }
 }
