@@ -27,7 +27,8 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
     }
     run(&mut compile)?;
 
-    project.write("Old.java", "class Old { void f(cairn.game.Rules rules) { rules.decide(); } }")?;
+    project
+        .write("Old.java", "class Old { void f(cairn.game.Rules rules) { rules.decide(); } }")?;
     let mut compile = project.command(bin.join("javac"))?;
     let old = compile.envs([JVM_OPTIONS]).args(["-cp", JAR, "Old.java"]).output()?;
     let errors = String::from_utf8(old.stderr)?;
