@@ -185,6 +185,17 @@ pub enum Error {
         /// The reason.
         reason: Box<ValueError>,
     },
+    /// C# or Java passed a whole number for a decimal field.
+    #[doc(hidden)]
+    #[error(
+        "`{name}` is a decimal, so {value} could mean millionths: pass the number itself to `SetDecimal` (in Java, `setDecimal`)"
+    )]
+    Decimal {
+        /// The field.
+        name: String,
+        /// The number.
+        value: i64,
+    },
     /// Fields of the trigger were not set.
     #[error("field `{name}` of `{on}` is not set ({missing} missing)")]
     Unset {
