@@ -214,6 +214,24 @@ fn breaking_names_the_affected_games_and_exits_with_3() {
 }
 
 #[test]
+fn a_mistake_in_the_old_version_does_not_block_its_fix() {
+    let versions = VersionPair::new(&[]);
+    for (name, divisor) in [("old", "100"), ("new", "100.0")] {
+        let when = format!("when = chance(trigger.party / {divisor} + 0.5)");
+        let rule = format!("rule \"gem\" {{\non = boss_kill\n{when}\nemit \"gem\" {{}}\n}}\n");
+        std::fs::write(versions.path(name).join("gem.rules.hcl"), rule).unwrap();
+    }
+    let (old, new) = (versions.arg("old"), versions.arg("new"));
+    assert!(cairn().ok(&["plan", &old, &new]).contains("trigger.party / 100.0"));
+    assert_eq!(cairn().ok(&["breaking", &old, &new]).trim_end(), "nothing breaks");
+    for line in ["check old", "build old", "plan new old"] {
+        cairn().dir(&versions.dir).run(&Vec::from_iter(line.split(' '))).exits(3);
+    }
+    let report = cairn().run(&["check", &old, "-o", "json"]).exits(3).json().to_string();
+    assert!(report.contains("C0611") && report.contains("trigger.party / 100.0"), "{report}");
+}
+
+#[test]
 fn invalid_version_argument_is_rejected_with_a_hint() {
     let versions = VersionPair::new(&[]);
     let bytes = std::fs::read(versions.path("old.bundle")).unwrap();

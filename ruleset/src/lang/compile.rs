@@ -14,13 +14,18 @@ pub struct Options {
     pub cases: bool,
     /// Records [`Tested::trace`].
     pub trace: bool,
+    /// Compiles an earlier version, only to compare or explain it. Every error that a comment can allow is
+    /// allowed, since the version may have been published before the compiler rejected it.
+    pub earlier: bool,
 }
 
 impl Options {
     /// Reads the tests, like [`super::check_with_cases`].
-    pub const CASES: Options = Options { cases: true, trace: false };
+    pub const CASES: Options = Options { cases: true, trace: false, earlier: false };
     /// Reads the tests and records the trace, like [`super::check_with_trace`].
-    pub const TRACE: Options = Options { cases: true, trace: true };
+    pub const TRACE: Options = Options { cases: true, trace: true, earlier: false };
+    /// Compiles an [earlier](Options::earlier) version.
+    pub const EARLIER: Options = Options { cases: false, trace: false, earlier: true };
 }
 
 /// The result of [`compile`].
@@ -67,7 +72,7 @@ pub fn compile(sources: &[Source], inputs: &dyn Inputs, options: Options) -> Com
 
 pub(crate) fn run(sources: &[Source], access: Access<'_>, options: Options) -> Compiled {
     let (mut cases, mut content, mut trace) = (Vec::new(), Vec::new(), None);
-    let record = Record { index: false, trace: options.trace };
+    let record = Record { index: false, trace: options.trace, earlier: options.earlier };
     let (checked, session, scope) =
         super::run(&super::sorted(sources), access, record, |session, scope, program, valid| {
             if valid && options.cases {

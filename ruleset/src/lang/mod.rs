@@ -123,13 +123,15 @@ pub fn check_with_trace(sources: &[Source]) -> Tested {
     compile::run(sources, Access::Refuse, Options::TRACE).tested
 }
 
-/// Optional data to record during compilation.
+/// Optional data to record during compilation, and its strictness.
 #[derive(Clone, Copy, Default)]
 struct Record {
     /// Build the symbol index.
     index: bool,
     /// Record the source spans of expressions.
     trace: bool,
+    /// See [`Options::earlier`].
+    earlier: bool,
 }
 
 fn sorted(sources: &[Source]) -> Vec<&Source> {
@@ -152,6 +154,7 @@ fn run<'a>(
     let mut session = Session::new(parsed, found);
     session.index = record.index.then(Index::default);
     session.recorder = record.trace.then(lower::trace::Recorder::new);
+    session.is_earlier = record.earlier;
     let mut scope = declare::blocks::declare(&mut session, access);
     let program = lower::program::lower(&mut session, &mut scope);
     let is_valid = session.rules_are_valid();

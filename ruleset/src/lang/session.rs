@@ -6,6 +6,7 @@ use smallvec::SmallVec;
 
 use super::check::index::{Index, Symbol};
 use super::check::truth::Constancy;
+use super::diagnostics::allow::Allowed;
 use super::diagnostics::names;
 use super::limits::ERROR_COUNT_MAX;
 use super::lower::outline::Outline;
@@ -32,12 +33,14 @@ pub(crate) struct File<'a> {
     pub(crate) error_regions: ErrorRegions,
     /// Sorted byte ranges of the properly terminated tests. Their errors affect nothing outside them.
     tests: Vec<(u32, u32)>,
+    allowed: Allowed,
 }
 
 impl<'a> File<'a> {
     pub(crate) fn new(source: &'a Source, parse: Parse) -> File<'a> {
         let Parse { tree, errors: _, failed_names, error_regions, tests } = parse;
-        File { name: &source.name, text: &source.text, tree, failed_names, error_regions, tests }
+        let (name, text, allowed) = (&source.name, &source.text, Allowed::read(&source.text));
+        File { name, text, tree, failed_names, error_regions, tests, allowed }
     }
 
     /// Returns an empty placeholder for a file that exceeds a limit.
@@ -45,7 +48,8 @@ impl<'a> File<'a> {
         let mut error_regions = ErrorRegions::default();
         error_regions.truncate(0);
         let (tree, failed_names, tests) = (Tree::new(0), Vec::new(), Vec::new());
-        File { name: &source.name, text: "", tree, failed_names, error_regions, tests }
+        let allowed = Allowed::default();
+        File { name: &source.name, text: "", tree, failed_names, error_regions, tests, allowed }
     }
 
     /// Whether this is a test file, whose parse errors cannot affect the rules.
@@ -91,6 +95,8 @@ pub(crate) struct Session<'a> {
     pub(crate) index: Option<Index>,
     /// The trace recorder, if requested for explanations.
     pub(crate) recorder: Option<Recorder>,
+    /// See [`super::Options::earlier`].
+    pub(crate) is_earlier: bool,
 }
 
 impl<'a> Session<'a> {
@@ -111,6 +117,7 @@ impl<'a> Session<'a> {
             clauses: BTreeMap::new(),
             index: None,
             recorder: None,
+            is_earlier: false,
         }
     }
 
@@ -271,6 +278,22 @@ impl<'a> Session<'a> {
             Some(_) => {}
             None if below_limit => self.diagnostics.push(diagnostic),
             None => {}
+        }
+    }
+
+    /// Whether the likely mistake `code` is accepted at `span`: by a comment, or as part of an earlier version.
+    pub(crate) fn allows(&self, code: Code, span: Span) -> bool {
+        let file = self.files.get(span.file as usize);
+        self.is_earlier || file.is_some_and(|file| file.allowed.contains(code, span.start))
+    }
+
+    /// Reports a likely mistake as an error, unless it is [allowed](Session::allows). `meaning` says what the
+    /// text does as it stands, as in "to fire on both".
+    pub(crate) fn reject(&mut self, mistake: Diagnostic, meaning: &str) {
+        let Diagnostic { code, span, help, .. } = &mistake;
+        if !self.allows(*code, *span) {
+            let help = format!("{help}; or, {meaning}, end the line with `# allow {code}`");
+            self.report(Diagnostic { severity: Severity::Error, ..mistake }.help(help));
         }
     }
 

@@ -57,17 +57,17 @@ pub fn check(path: &Path) -> Result<Compilation, SourcesError> {
     Ok(check_at(path, cairn_sources::read(path)?, Options::default()))
 }
 
+/// Like [`check`], for an earlier version that is only compared. It may have secrets and
+/// [mistakes](Options::earlier), which a release may not.
+pub fn check_earlier(path: &Path, mut options: Options) -> Result<Compilation, SourcesError> {
+    options.earlier = true;
+    Ok(check_at(path, cairn_sources::read(path)?, options))
+}
+
 /// Checks the sources of the rule set at `path`, and reads the content that they name.
-pub fn check_at(path: &Path, sources: Vec<Source>, options: Options) -> Compilation {
-    check_in(Folder::new(path), sources, options)
-}
-
-/// Like [`check`], for an earlier version that is only compared. It may carry secrets, which a release may not.
-pub fn check_earlier(path: &Path, options: Options) -> Result<Compilation, SourcesError> {
-    Ok(check_in(Folder::new(path).allowing_secrets(), cairn_sources::read(path)?, options))
-}
-
-fn check_in(folder: Folder, mut sources: Vec<Source>, options: Options) -> Compilation {
+pub fn check_at(path: &Path, mut sources: Vec<Source>, options: Options) -> Compilation {
+    let folder = Folder::new(path);
+    let folder = if options.earlier { folder.allowing_secrets() } else { folder };
     // Spans index the files in name order.
     sources.sort();
     let lang::Compiled { tested, content, problems, .. } =

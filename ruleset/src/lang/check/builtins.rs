@@ -230,8 +230,9 @@ impl Checker<'_, '_> {
         };
         let Some(value) = values.into_iter().next() else { return self.error_val(at) };
         let Ty::Known(ty) = value.ty else { return self.error_val(at) };
-        let range = value.range.abs();
-        self.typed_val(at, ty, range, Expr::Abs(Box::new(value.ir)), value.size + 1)
+        let (range, quotient) = (value.range.abs(), value.quotient);
+        let ir = Expr::Abs(Box::new(value.ir));
+        Val { quotient, ..self.typed_val(at, ty, range, ir, value.size + 1) }
     }
 
     fn one_of(&mut self, at: At, args: &[At]) -> Val {
@@ -539,7 +540,7 @@ impl Checker<'_, '_> {
             // A chance above 1 may have been intended as a percentage.
             None if code == Code::ChanceRange && source == snippet => (
                 format!(
-                    "20 % is 0.2 of 1: if it is a percentage, divide by 100; else write `{bounded}`, or narrow the ranges of its inputs"
+                    "20 % is 0.2 of 1: if it is a percentage, divide by 100.0; else write `{bounded}`, or narrow the ranges of its inputs"
                 ),
                 Some(bounded),
             ),

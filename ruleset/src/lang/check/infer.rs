@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::interval::Interval;
+use super::quotient::Quotient;
 use super::truth::{Constancy, ConstantWhen};
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, On, Type};
 use crate::lang::declare::constant::{self, shorten};
@@ -45,6 +46,8 @@ pub(crate) struct Val {
     pub(crate) size: u32,
     /// Whether the expression consists of string literals, and so can be inferred again as another type.
     pub(crate) literal: bool,
+    /// The truncating division that the value is computed from.
+    pub(super) quotient: Option<Quotient>,
 }
 
 /// Checker state that is shared across rules.
@@ -215,7 +218,15 @@ impl<'c, 'a> Checker<'c, 'a> {
 
     pub(crate) fn error_val(&self, at: At) -> Val {
         let range = Interval::point(0);
-        Val { at, ty: Ty::Error, range, ir: Expr::Const(0), size: 1, literal: false }
+        Val {
+            at,
+            ty: Ty::Error,
+            range,
+            ir: Expr::Const(0),
+            size: 1,
+            literal: false,
+            quotient: None,
+        }
     }
 
     /// Builds a typed value, folded to a constant if its range is a single point.
@@ -235,7 +246,7 @@ impl<'c, 'a> Checker<'c, 'a> {
             self.report_cost_limit(at, rule_size_message());
             return self.error_val(at);
         }
-        Val { at, ty: Ty::Known(ty), range, ir, size, literal: false }
+        Val { at, ty: Ty::Known(ty), range, ir, size, literal: false, quotient: None }
     }
 
     /// Reports an exceeded cost limit, at most once per checker.
@@ -437,7 +448,8 @@ impl<'c, 'a> Checker<'c, 'a> {
             }
             (UnaryOp::Negate, Ty::Known(ty @ (Type::Int | Type::Decimal | Type::Duration))) => {
                 let ir = Expr::Neg(Box::new(value.ir));
-                self.typed_val(at, ty, range.negated(), ir, value.size + 1)
+                let quotient = value.quotient;
+                Val { quotient, ..self.typed_val(at, ty, range.negated(), ir, value.size + 1) }
             }
             _ => {
                 let (symbol, expected) = match op {
@@ -509,9 +521,9 @@ impl<'c, 'a> Checker<'c, 'a> {
 
     /// Converts an int to a decimal, exactly.
     pub(crate) fn widen(&mut self, value: Val) -> Val {
-        let at = value.at;
+        let (at, quotient) = (value.at, value.quotient);
         let one = Val { size: 1, ..self.constant(at, Type::Int, DECIMAL_ONE) };
-        self.lower_binary(at, BinaryOp::Mul, Type::Decimal, value, one)
+        Val { quotient, ..self.lower_binary(at, BinaryOp::Mul, Type::Decimal, value, one) }
     }
 
     /// Widens an int operand if the other operand is a decimal.
@@ -582,10 +594,12 @@ impl<'c, 'a> Checker<'c, 'a> {
                     Some(1) => Val { at, ..a },
                     Some(_) => Val { at, ..b },
                     None => {
+                        let quotient = Quotient::either(&a, &b);
                         let size = condition.size.saturating_add(a.size).saturating_add(b.size);
                         let ir =
                             Expr::Select(Box::new(condition.ir), Box::new(a.ir), Box::new(b.ir));
-                        self.typed_val(at, ty, a.range.hull(b.range), ir, size.saturating_add(1))
+                        let (range, size) = (a.range.hull(b.range), size.saturating_add(1));
+                        Val { quotient, ..self.typed_val(at, ty, range, ir, size) }
                     }
                 };
                 Val { literal, ..value }

@@ -9,6 +9,7 @@ pub(super) mod lookup;
 mod lookup_tree;
 mod membership;
 pub(super) mod operators;
+mod quotient;
 pub(super) mod references;
 pub(super) mod truth;
 pub(super) mod unevaluated;

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::infer::{Checker, Ty, Val};
 use super::interval::{self, Hazard};
+use super::quotient::Quotient;
 use super::witness;
 use crate::ir::{BinaryOp, DECIMAL_ONE, Expr, Type};
 use crate::lang::declare::constant::{self, shorten};
@@ -25,8 +26,10 @@ impl Checker<'_, '_> {
                 let same = interval::self_comparison(op, &a.ir, &b.ir).filter(|_| !self.reads_data);
                 let range = same.unwrap_or(range);
                 let size = a.size.saturating_add(b.size).saturating_add(1);
+                let quotient = Quotient::of(at, (&a, op, &b), ty, range);
                 let ir = Expr::Binary(op, Box::new(a.ir), Box::new(b.ir));
-                self.typed_val(at, ty, range, ir, size)
+                let value = self.typed_val(at, ty, range, ir, size);
+                self.carry(value, quotient)
             }
             Err(hazard) => {
                 self.report_hazard(at, op, ty, &a, &b, hazard);

@@ -23,6 +23,14 @@ pub(super) fn report(session: &mut Session<'_>, program: &Program) {
             all = merge(all, selected(program, when, true), false);
         }
     }
+    // Excluding a condition's players, as in `!condition.holdout`, does not make their complement a group.
+    for condition in session.outline.conditions.values() {
+        for (_, when) in &condition.uses {
+            for (key, (first, last)) in selected(program, when, true) {
+                all.entry(key).and_modify(|known| *known = (known.0.min(first), known.1.max(last)));
+            }
+        }
+    }
     all.retain(|_, (first, last)| first <= last);
     // For each number of buckets, the lowest end and the highest start so far.
     let mut extremes: BTreeMap<i64, [(i64, At); 2]> = BTreeMap::new();
@@ -31,15 +39,19 @@ pub(super) fn report(session: &mut Session<'_>, program: &Program) {
         let salt = rng::name_hash(session.text(label).trim_matches('"'));
         for (&(_, n), &(first, last)) in all.range((salt, 0)..(salt, i64::MAX)) {
             let Some(at) = first_call(session, block) else { break };
+            if session.allows(Code::ConstantClause, session.span(at)) {
+                break;
+            }
             let [end, start] = extremes.entry(n).or_insert([(last, at), (first, at)]);
             if end.0 < first || last < start.0 {
                 let other = if end.0 < first { end.1 } else { start.1 };
                 let message = format!("`bucket({n})` does not split players between declarations");
-                session.report(
-                    Diagnostic::warning(Code::ConstantClause, session.span(at), message)
+                session.reject(
+                    Diagnostic::error(Code::ConstantClause, session.span(at), message)
                         .label(session.span(other), "this gives the same player an unrelated number")
                         .cause("each rule, condition and loot table has its own buckets, so some players match both")
                         .help("declare an `experiment` and test `experiment.NAME.ARM`, or use one `condition` and its negation"),
+                    "to keep these independent groups",
                 );
             }
             (*end, *start) = ((*end).min((last, at)), (*start).max((first, at)));

@@ -13,7 +13,7 @@
 //! | C08xx | timers and counters |
 //! | C09xx | rules |
 //! | C10xx | imports, overrides, budgets |
-//! | C11xx | warnings |
+//! | C11xx | lints |
 //! | C12xx | tests |
 
 use std::fmt;
@@ -121,6 +121,7 @@ codes! {
     EmptyRange = 608, "empty range";
     OutOfRange = 609, "value outside its range";
     TooCostly = 610, "too costly";
+    WholeQuotient = 611, "quotient that can only be 0 or 1";
 
     EmptyTable = 701, "loot table without entries";
     NoUnconditionalEntry = 702, "loot table without an unconditional entry";

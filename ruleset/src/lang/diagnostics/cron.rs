@@ -112,6 +112,15 @@ pub(crate) fn both_day_fields(expression: &str) -> Option<(&str, &str)> {
     }
 }
 
+/// Rewrites a weekday in one week of the month, such as `8-14 * SAT`, as `* * SAT#2`.
+pub(crate) fn as_nth_weekday(expression: &str) -> Option<String> {
+    let fields: Vec<&str> = expression.split_whitespace().collect();
+    let [minute, hour, date, month, day] = fields[..] else { return None };
+    let week = ["1-7", "8-14", "15-21", "22-28", "29-31"].iter().position(|week| *week == date)?;
+    let day = format!("{day}#{}", week + 1);
+    FIELDS[4].monthly(&day).map(|_| format!("{minute} {hour} * {month} {day}"))
+}
+
 /// Returns the message for an invalid list element, and a suggested replacement.
 fn describe_error(
     field: &Field,

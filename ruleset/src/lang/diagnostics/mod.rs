@@ -1,5 +1,6 @@
 //! Diagnostics: error codes, suggestions and lints.
 
+pub(super) mod allow;
 mod buckets;
 pub(super) mod clauses;
 pub(super) mod code;

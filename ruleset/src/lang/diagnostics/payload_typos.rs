@@ -1,7 +1,7 @@
-//! Detects likely typos in payload names, such as `cuont` next to `table`.
+//! Detects payload names that look like settings, such as `cuont` or `chance` next to `table`.
 //!
-//! A payload may use any names, so a misspelled `count` is not an error: it silently adds a value
-//! and loses rolls.
+//! A payload may use any names, so such a value is sent to the game and has no effect on the roll. Next to
+//! `table` that is an error; elsewhere it is often intended, and gets at most a warning.
 
 use super::{names, uses};
 use crate::lang::session::{At, Session};
@@ -35,19 +35,23 @@ fn outcome(session: &mut Session<'_>, at: At) -> bool {
             // Next to other values, `count` is probably an ordinary quantity.
             "count" if !has_table && is_only => (
                 "without `table` it is a value of the payload, and nothing is rolled",
-                "add `table = …` to roll that many times, or give the value another name",
+                "add `table = …` to roll that many times",
             ),
             "rolls" if has_table => (
                 "`count` sets how often an outcome rolls its table; `rolls` belongs to tables",
-                "write `count`, or give the value another name",
+                if has_count { "set only `count`" } else { "write `count`" },
+            ),
+            "chance" if has_table => (
+                "it is a value of the payload, so the table is rolled every time",
+                "write `when = chance(…)` in the rule, or `count = chance(…) ? 1 : 0` here",
             ),
             _ if has_table && !has_count && names::is_typo(name, "count") => (
                 "it is a value of the payload; only `count` sets how often the table is rolled",
-                "write `count`, or give the value another name",
+                "write `count`",
             ),
             "when" | "on" => (
                 "it is a value of the payload; a rule's `on` and `when` go directly in the rule",
-                "move it out of the block, or give the value another name",
+                "move it out of the block",
             ),
             _ => continue,
         };
@@ -57,12 +61,15 @@ fn outcome(session: &mut Session<'_>, at: At) -> bool {
             true => format!("`{name}` is sent to the game and does not affect the rule"),
             false => format!("`{name}` is sent to the game, not used for a roll"),
         };
-        let warning =
-            Diagnostic::warning(Code::PayloadSetting, span, message).cause(cause).help(help);
-        session.report(match has_table && !has_count && !is_rule_key {
-            true => warning.edit(span, "count"),
-            false => warning,
-        });
+        let mut found = Diagnostic::warning(Code::PayloadSetting, span, message).cause(cause);
+        if has_table && !has_count && !is_rule_key && name != "chance" {
+            found = found.edit(span, "count");
+        }
+        // These are one letter from `count`, but words of their own.
+        match has_table && !matches!(name, "court" | "county") {
+            true => session.reject(found.help(help), "to send it to the game"),
+            false => session.report(found.help(format!("{help}, or give the value another name"))),
+        }
     }
     has_count && !has_table && is_only
 }

@@ -1,5 +1,5 @@
-//! Warnings. They are reported only for rule sets without errors, because otherwise most would be
-//! follow-on effects.
+//! Lints: warnings, and errors that a comment can [allow](super::allow). They are reported only for rule sets
+//! without other errors, because otherwise most would be follow-on effects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +46,7 @@ pub(crate) fn report(session: &mut Session<'_>, scope: &Scope, program: &Program
             "loot_table" => lint_table(session, at),
             "rule" => missing_table |= payload_typos::report(session, at),
             "timer" => {
-                warn_either_day(session, at);
+                reject_either_day(session, at);
                 warn_zone_abbreviation(session, at);
             }
             _ => {}
@@ -57,21 +57,22 @@ pub(crate) fn report(session: &mut Session<'_>, scope: &Scope, program: &Program
     buckets::report(session, program);
 }
 
-/// Warns if a cron expression sets both day fields. It matches either day, but most authors expect both.
-fn warn_either_day(session: &mut Session<'_>, at: At) {
+/// Rejects a cron expression that sets both day fields. It matches either day, but most authors expect both.
+fn reject_either_day(session: &mut Session<'_>, at: At) {
     let Some(value) = uses::attribute(session, at, "cron") else { return };
     let expression = session.string(value);
     let Some((date, day)) = cron::both_day_fields(&expression) else { return };
     let span = session.span(value);
     let message = format!("this fires on {date} of the month, and on every {day} as well");
-    session.report(
-        Diagnostic::warning(Code::EitherDay, span, message)
-            .cause("in cron, a day of the month combined with a day of the week matches either one")
-            .help(
-                "write the first Sunday of a month as `* * SUN#1`; otherwise, to require both, keep one \
-                 here and test the other with `active` on a second timer",
-            ),
-    );
+    let error = Diagnostic::error(Code::EitherDay, span, message)
+        .cause("in cron, a day of the month combined with a day of the week matches either one");
+    let error = match cron::as_nth_weekday(&expression) {
+        Some(fix) => error.help(format!("write \"{fix}\"")).edit(span, format!("\"{fix}\"")),
+        None => error.help(
+            "write `*` for one of them; to require both, test the other with `active` on a second timer",
+        ),
+    };
+    session.reject(error, "to fire on either day");
 }
 
 /// Warns about an abbreviation that is a valid zone, because the name does not show whether it observes DST.

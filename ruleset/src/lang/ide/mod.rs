@@ -71,7 +71,7 @@ impl Analysis {
         let (checked, mut session, scope) = super::run(
             &sorted,
             access,
-            super::Record { index: true, trace: false },
+            super::Record { index: true, ..Default::default() },
             |session, scope, program, valid| {
                 // Index the names in tests even if the rules have errors, but then discard the tests'
                 // diagnostics, which are unreliable.

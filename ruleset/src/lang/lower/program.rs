@@ -428,15 +428,6 @@ fn record_constant_when(checker: &mut Checker<'_, '_>, value: &Val) {
                 (false, None) => "compare with a value in the input's range, or remove the rule",
                 (false, _) => "compare with a value in the input's range, or remove this clause",
             };
-            let text = checker.session.text(decisive);
-            let decimal = |part: &str| part.ends_with(|c: char| c.is_ascii_digit());
-            let int_division = text.contains('/') && !text.split('.').rev().skip(1).any(decimal);
-            let help = match !always && text.starts_with("chance(") && int_division {
-                true => {
-                    "`/` of whole numbers is a whole number: write a fraction as a decimal, as in `chance(0.1)`"
-                }
-                false => help,
-            };
             let detail = range.map_or(String::new(), |range| format!(": {range}"));
             (always, detail, cause, help)
         }

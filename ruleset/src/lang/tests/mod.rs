@@ -14,6 +14,7 @@ mod limits;
 mod lookups;
 mod loot_odds;
 mod lowering;
+mod mistakes;
 mod overrides;
 mod repairs;
 mod targeting;

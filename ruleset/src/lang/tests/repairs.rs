@@ -130,11 +130,6 @@ fn malformed_attribute_hints_show_the_syntax() {
         hints(&table("count = param.p"))[0],
         "C0307 write the value itself: a param can only be used in expressions"
     );
-    assert_fix(
-        &when("trigger.gold && chance(1/10)"),
-        "C0607 `/` of whole numbers is a whole number: write a fraction as a decimal, as in `chance(0.1)`",
-        &when("trigger.gold && chance(0.1)"),
-    );
     let timer = "timer \"night\" {\n  every    = \"30m\"\n  duration = \"5m\"\n}\n";
     let on = |on: &str| format!("{timer}rule \"r\" {{\n  on = {on}\n  broadcast \"x\" {{}}\n}}\n");
     assert_fix(&on("night.timer"), "C0412 write `on = timer.night`", &on("timer.night"));

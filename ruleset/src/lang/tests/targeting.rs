@@ -213,7 +213,7 @@ fn new_keywords_remain_valid_names() {
 
 #[test]
 fn only_disjoint_ranges_of_independent_buckets_are_reported() {
-    for (first, second, warns) in [
+    for (first, second, is_split) in [
         ("bucket(100) < 50", "bucket(100) >= 50", true),
         ("49 < bucket(100)", "trigger.flag && between(bucket(100), 10, 49)", true),
         ("bucket(2) == 0", "bucket(2) != 0", true),
@@ -221,6 +221,8 @@ fn only_disjoint_ranges_of_independent_buckets_are_reported() {
         ("bucket(10) < param.factor", "bucket(10) >= param.factor", true),
         ("condition.half", "bucket(100) >= 50", true),
         ("condition.half", "!condition.half", false),
+        ("!condition.half", "bucket(100) < 10", false),
+        ("bucket(100) < 50 # allow C1108", "bucket(100) >= 50", false),
         ("bucket(100) < 50", "bucket(100) < 10", false),
         ("bucket(10) < 5", "bucket(100) >= 50", false),
         ("bucket(100) < 5 || bucket(100) >= 95", "bucket(100) < 50", false),
@@ -228,7 +230,7 @@ fn only_disjoint_ranges_of_independent_buckets_are_reported() {
         let text = rule("a", first)
             + &rule("b", second)
             + "condition \"half\" { when = bucket(100) < 50 }";
-        check(&text, if warns { "C1108 does not split" } else { "" });
+        check(&text, if is_split { "C1108 does not split" } else { "" });
     }
 }
 

@@ -117,7 +117,7 @@ impl Editor {
             let compiled = self
                 .previous
                 .clone()
-                .map(|sources| compile::check_at(rules, sources, Options::default()));
+                .map(|sources| compile::check_at(rules, sources, Options::EARLIER));
             let version = compiled.and_then(|compiled| Version::compiled(rules, compiled).ok());
             let versions = version.into_iter().map(|version| (None, version)).collect();
             return Ok(Baseline { versions, ..Baseline::default() });
