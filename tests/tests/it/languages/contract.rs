@@ -19,7 +19,7 @@ use cairn_sdk::{Kills, kills, live};
 use super::dialogue::Dialogue;
 use super::{Project, TIMEOUT, run};
 
-const LOGIN: &str = "eval login now=1795208399999 seed=2 player=14";
+const LOGIN: &str = "eval login now=1795208399999 seed=2 player=14 rate.logins=0";
 
 /// Copies the agent's files, so it must precede the checks that change them.
 pub(super) fn check(project: &Project, driver: Command) -> Result<()> {
@@ -63,13 +63,15 @@ fn start_with_unreadable_kill(project: &Project, driver: Command) -> Result<(Dia
     copy_state(Path::new(project.ready_field("/nodes/0/state")?), &state, channel)?;
     replace(&scope_path(&state), b"zone eu-west\nshard newcomers\n", 0o600)?;
     let mut game = Dialogue::start_in(&state, project, driver)?;
-    assert_eq!(game.send("param bonus")?, "1250000");
+    assert_eq!(game.send("param bonus")?, "4750000");
+    assert_eq!(game.send("param bonus at=sa-east/")?, "1250000");
+    assert_eq!(game.send("param bonus at=/7")?, "1500000");
     assert_eq!(game.send("param bonus at=host")?, "4750000");
 
     replace(&scope_path(&state), b"zone eu-west\n", 0o600)?;
     announce(&state, channel)?;
-    assert_eq!(game.send("share now at=host")?, "shared");
-    assert_eq!(game.send("param bonus at=host")?, "1500000");
+    assert_eq!(game.send("share now")?, "shared");
+    assert_eq!(game.send("param bonus")?, "1500000");
 
     // A pin meets the fault in every call, and other handles only after each retry.
     assert_eq!(game.send("pin match/")?, "pinned");
