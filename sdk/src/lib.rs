@@ -109,6 +109,7 @@ mod code;
 mod context;
 mod counter;
 mod decision;
+mod detached;
 #[cfg(feature = "wasmtime")]
 pub mod engine;
 mod error;
@@ -176,6 +177,8 @@ pub use code::{path as code_path, seal as seal_code};
 pub use context::Context;
 pub use counter::{BUCKETS, Window};
 pub use decision::{Decision, Emission};
+#[doc(hidden)]
+pub use detached::Detached;
 #[cfg(feature = "wasmtime")]
 pub use engine::Engine;
 pub use error::Error;

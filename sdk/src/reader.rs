@@ -13,6 +13,7 @@ use cairn_bundle::targeting::now_ms;
 
 use crate::agent::Agent;
 use crate::background::Background;
+use crate::detached::{Detached, Ticked};
 use crate::factory::EvaluatorFactory;
 use crate::follower::{Command, Follower};
 use crate::fork::{self, Section, lock};
@@ -57,6 +58,8 @@ pub struct Reader {
     period: Option<Range<i64>>,
     /// Whether [`Reader::follow_streams`] has made a change that the next tick or request must report.
     has_unreported_change: bool,
+    /// `None` until there is a [`Detached`] evaluator.
+    ticked: Option<Arc<Ticked>>,
 }
 
 /// The state of a reader that stays on its version.
@@ -199,6 +202,7 @@ impl Reader {
             progress,
             epoch: fork::epoch(),
             pinned: None,
+            ticked: None,
             has_unreported_change: false,
         })
     }
@@ -227,6 +231,7 @@ impl Reader {
             progress: Arc::clone(&self.progress),
             epoch: self.epoch,
             pinned: Some(Pinned { _token: token.unwrap_or_default(), revision: None }),
+            ticked: None,
             has_unreported_change: false,
         };
         // The first tick repeats a failed read, and returns its error.
@@ -313,6 +318,7 @@ impl Reader {
         let Ready { version, evaluator, word, word_value } = ready?;
         let before = std::mem::replace(&mut self.live, version);
         self.period = stable_period(&self.live);
+        self.ticked.iter().for_each(|ticked| ticked.set(&self.live));
         // Unmapping is as slow as mapping, so the background thread does both.
         let evaluator = std::mem::replace(&mut self.evaluator, evaluator);
         self.is_alarmed &= before.digest == self.live.digest;
@@ -355,6 +361,7 @@ impl Reader {
         }
         self.live = Arc::new(self.live.under(off));
         self.period = stable_period(&self.live);
+        self.ticked.iter().for_each(|ticked| ticked.set(&self.live));
         self.evaluator.iter_mut().for_each(|evaluator| evaluator.adopt(&self.live));
         Ok(true)
     }
@@ -411,6 +418,31 @@ impl Reader {
             });
         }
         Ok(())
+    }
+
+    /// Returns an evaluator that stays on the pinned version, and gets this reader's kill switches.
+    #[doc(hidden)]
+    pub fn detached(&mut self) -> Result<Detached> {
+        let _section = self.resume()?;
+        self.mailbox.needs_pool.store(true, Ordering::Relaxed);
+        let evaluator = self.background.factory.shared_evaluator(&self.live)?;
+        Ok(Detached::new(evaluator, self.ticked()))
+    }
+
+    /// Reuses a detached evaluator of the pinned version, which may come from another reader.
+    #[doc(hidden)]
+    #[inline]
+    pub fn lead(&mut self, detached: &mut Detached) -> Result<()> {
+        if self.epoch != fork::epoch() {
+            self.resume()?;
+        }
+        detached.follow(self.ticked());
+        Ok(())
+    }
+
+    #[inline]
+    fn ticked(&mut self) -> &Arc<Ticked> {
+        self.ticked.get_or_insert_with(|| Arc::new(Ticked::new(&self.live)))
     }
 
     /// Opens a session of the pinned version.
