@@ -144,6 +144,8 @@ fn cpp_passes_shared_cases() -> Result<()> {
         .args(["-fsyntax-only", "unreal.cpp", "-I"])
         .arg(package.join("include"));
     run(&mut compile)?;
+    let error = run(compile.arg("-DON_THE_RULES")).err().context("`rules.decide` compiles")?;
+    ensure!(error.to_string().contains("keep the result of `begin`"), "{error}");
     let compiler = std::env::var_os("CXX").unwrap_or_else(|| "c++".into());
     let mut compile = project.command(compiler)?;
     compile.args(["-std=c++17", "-Wall", "-Wextra", "-Werror", "driver.cpp", "-o", "driver", "-I"]);

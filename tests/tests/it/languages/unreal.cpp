@@ -21,3 +21,11 @@
 #include "earlier.hpp"
 
 bool login(cairn::Rules& rules) { return bool(rules.eval(cairn::cases::LoginContext())); }
+bool by_name(cairn::Rules& rules) { return bool(rules.begin("login").player(1).decide()); }
+bool rolls(cairn::Rules& rules, cairn::Misses* misses) {
+    return rules.roll("gems") && rules.roll("gems", 1, 0) && rules.roll("gems", 1, misses) && rules.roll("gems", 1, 0, nullptr);
+}
+
+#ifdef ON_THE_RULES
+bool unchained(cairn::Rules& rules) { return rules.begin("login", 1, 1, 1) && rules.decide(); }
+#endif
