@@ -225,7 +225,7 @@ fn a_mistake_in_the_old_version_does_not_block_its_fix() {
     assert!(cairn().ok(&["plan", &old, &new]).contains("trigger.party / 100.0"));
     assert_eq!(cairn().ok(&["breaking", &old, &new]).trim_end(), "nothing breaks");
     for line in ["check old", "build old", "plan new old"] {
-        cairn().dir(&versions.dir).run(&Vec::from_iter(line.split(' '))).exits(3);
+        cairn().dir(&versions.dir).exits(3, line);
     }
     let report = cairn().run(&["check", &old, "-o", "json"]).exits(3).json().to_string();
     assert!(report.contains("C0611") && report.contains("trigger.party / 100.0"), "{report}");
