@@ -1,4 +1,4 @@
-//! The warnings of `cairn check` about edits to a table, which `--deny-warnings` turns into failures.
+//! The errors and warnings of `cairn check` about edits to a table.
 
 use std::fs;
 
@@ -31,8 +31,37 @@ fn a_cell_that_is_unlike_its_column_fails_but_a_title_does_not() {
         ("Monsters,,,\n", "", 0, "the text above the headings is left out"),
     ] {
         fs::write(folder.path().join("mobs.csv"), format!("{title}{rows}{row}")).unwrap();
-        cairn().dir(folder.path()).run("check . --deny-warnings").exits(code).prints(&[message]);
+        let check = if code == 0 { "check . --deny-warnings" } else { "check ." };
+        cairn().dir(folder.path()).run(check).exits(code).prints(&[message]);
     }
+}
+
+#[test]
+fn a_misread_cell_is_not_built_but_its_fix_can_be_planned() {
+    let folder = tempfile::tempdir().unwrap();
+    let cli = cairn().dir(folder.path());
+    for (name, rate, player) in [("old", "25%", "7.6E+16"), ("new", "25", "76561197960287930")] {
+        let dir = folder.path().join(name);
+        fs::create_dir(&dir).unwrap();
+        let audience = format!("audience \"qa\" {{\n  players = [\"{player}\"]\n}}\n");
+        fs::write(dir.join("all.rules.hcl"), format!("{RULES}{audience}")).unwrap();
+        let rows = format!("name,icon,drop,rate\nrat,a,1,12.5\nbat,b,2,{rate}\ncat,c,3,30\n");
+        fs::write(dir.join("mobs.csv"), rows).unwrap();
+    }
+    let id = ["looks like a mistyped id", "# allow C0307"];
+    cli.run("build old").exits(3).prints(&id);
+    let rules = folder.path().join("old/all.rules.hcl");
+    cli.run("plan old new").ok().prints(&["0.25"]);
+    fs::write(&rules, fs::read_to_string(&rules).unwrap().replace("\"]", "\"] # allow C0307"))
+        .unwrap();
+    let cell =
+        ["mobs.csv:3:4", "row 3, column `rate`: `25%`", "write `0.25` if that is the number"];
+    cli.run("build old").exits(3).prints(&cell);
+
+    // `init` writes the declaration in which a cell can be accepted.
+    fs::write(folder.path().join("ids.csv"), "name,steam\nada,7.65612E+16\n").unwrap();
+    cli.run("init ids --table ids.csv").ok().prints(&["may have lost digits"]);
+    cli.run("check ids").exits(3).prints(&["format = \"raw\""]);
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::value::{self, Value};
 /// The values that spreadsheets show for a failed formula.
 pub(crate) const SPREADSHEET_ERRORS: [&str; 7] =
     ["#N/A", "#REF!", "#VALUE!", "#NAME?", "#DIV/0!", "#NUM!", "#NULL!"];
-/// Errors of Google Sheets, and of newer or translated versions of Excel. As text they are only warnings.
+/// Errors of Google Sheets, and of newer or translated versions of Excel.
 const OTHER_ERRORS: &str = "#ERROR! #SPILL! #CALC! #FIELD! #BLOCKED! #CONNECT! #BUSY! #UNKNOWN! #PYTHON! \
     #EXTERNAL! #TIMEOUT! #GETTING_DATA #NV #WERT! #BEZUG! #ZAHL! #VALEUR! #NOM? #NOMBRE! #N/D #VALOR! \
     #¡VALOR! #¡REF! #¡DIV/0! #¿NOMBRE? #Н/Д #ЗНАЧ! #ССЫЛКА! #ДЕЛ/0! #ИМЯ?";
@@ -22,6 +22,8 @@ const OTHER_ERRORS: &str = "#ERROR! #SPILL! #CALC! #FIELD! #BLOCKED! #CONNECT! #
 const SPREADSHEET_DIGITS_MAX: usize = 15;
 /// From this power of ten, Excel exports only the first six digits of a number.
 const SHORTENED_EXPONENT_MIN: u32 = 11;
+/// The power of ten of the largest 64-bit id.
+const ID_EXPONENT_MAX: u32 = 19;
 
 const AS_TEXT_HELP: &str = "format the cell as text and enter the value again";
 
@@ -41,6 +43,14 @@ impl Mismatch {
     pub(super) fn help(self, help: impl Into<String>) -> Mismatch {
         Mismatch { help: Some(help.into()), ..self }
     }
+}
+
+/// A doubt about a cell that parses.
+pub(super) enum Suspicion {
+    /// Correct tables almost never have such a cell, so it is an error.
+    Misread(Mismatch),
+    /// Correct tables have such cells too, so it is a warning.
+    Unusual(Mismatch),
 }
 
 /// Parses the cells of one column.
@@ -87,34 +97,41 @@ impl<'a> CellParser<'a> {
         CellParser { round: options.round, zone, format: options.format, ..self }
     }
 
-    /// Returns a warning for a cell that parses, but is probably damaged or misread.
-    pub(crate) fn warning(&self, cell: GridCell<'_>) -> Option<Mismatch> {
+    /// Describes a cell that parses, but is probably damaged or misread.
+    pub(super) fn suspicion(&self, cell: GridCell<'_>) -> Option<Suspicion> {
         let (text, is_list) = (cell.text, self.ty.is_list);
         if !self.grid.is_sheet() || self.format == Some(TextFormat::Raw) {
             return None;
         }
         if is_list && self.grid.is_grouped(cell) {
             let predicate = "is one number, but the workbook shows it with separators, like a list";
-            let help = "format the cell as text, and enter its items with `, ` between them";
-            return Some(Mismatch::new(text, predicate).help(help));
+            let help = "format the cell as text, and enter its items with `, ` between them; \
+                        for one number, choose a format without separators";
+            return Some(Suspicion::Misread(Mismatch::new(text, predicate).help(help)));
         }
         let is_quoted =
             self.format == Some(TextFormat::Json) && cell.kind == CellKind::Text && !is_list;
-        let (predicate, help) = if !matches!(self.ty.kind, Kind::Text | Kind::Symbol) {
+        let (is_misread, predicate, help) = if !matches!(self.ty.kind, Kind::Text | Kind::Symbol) {
             return None;
         } else if is_other_error(text) {
-            ("looks like a spreadsheet error", "fix its formula")
-        } else if is_shortened(text) {
-            ("may have lost digits in a spreadsheet's export", AS_TEXT_HELP)
-        } else if is_list && text.starts_with('(') && text.ends_with(')') {
-            ("is in parentheses, which become part of its items", "use square brackets")
+            (true, "looks like a spreadsheet error", "fix its formula")
+        } else if let Some(exponent) = shortened_exponent(text) {
+            let is_id = exponent <= ID_EXPONENT_MAX && !text.starts_with('-');
+            (is_id, "may have lost digits in a spreadsheet's export", AS_TEXT_HELP)
+        } else if is_list && let Some(inner) = text.strip_circumfix('(', ')') {
+            // `(none)` and `(Old) Sword, Shield (new)` are split as intended.
+            let is_tuple =
+                inner.split(')').next().is_some_and(|first| first.contains(list::SEPARATORS));
+            let predicate = "is in parentheses, which become part of its items";
+            (is_tuple || inner.is_empty(), predicate, "use square brackets")
         } else if is_quoted && text.starts_with(['[', '{']) {
-            ("looks like JSON, but a sheet's text becomes a JSON string", "remove `format`")
+            (true, "looks like JSON, but a sheet's text becomes a JSON string", "remove `format`")
         } else {
             return None;
         };
         let help = format!("{help}, or declare `format = \"raw\"` if the text is intended");
-        Some(Mismatch::new(text, predicate).help(help))
+        let mismatch = Mismatch::new(text, predicate).help(help);
+        Some(if is_misread { Suspicion::Misread(mismatch) } else { Suspicion::Unusual(mismatch) })
     }
 
     pub(crate) fn parse(&self, cell: GridCell<'_>) -> Result<Datum, Mismatch> {
@@ -340,15 +357,13 @@ pub(super) fn is_other_error(text: &str) -> bool {
         || text.strip_prefix("Err:").is_some_and(|code| matches!(code.parse::<u16>(), Ok(500..600)))
 }
 
-/// Whether the text is a long number as spreadsheets export it: `7.65612E+16`.
-fn is_shortened(text: &str) -> bool {
-    let unsigned = text.trim_start_matches('-');
-    matches!(unsigned.as_bytes(), [b'1'..=b'9', b'.' | b',' | b'E' | b'e', ..])
-        && unsigned.split_once(['E', 'e']).is_some_and(|(digits, power)| {
-            digits.bytes().skip(2).all(|byte| byte.is_ascii_digit())
-                && power.starts_with('+')
-                && power.parse::<u32>().is_ok_and(|power| power >= SHORTENED_EXPONENT_MIN)
-        })
+/// Returns the exponent of a long number as spreadsheets export it: `7.65612E+16`.
+fn shortened_exponent(text: &str) -> Option<u32> {
+    let (digits, power) = text.trim_start_matches('-').split_once(['E', 'e'])?;
+    let is_number = matches!(digits.as_bytes(), [b'1'..=b'9'] | [b'1'..=b'9', b'.' | b',', ..])
+        && digits.bytes().skip(2).all(|byte| byte.is_ascii_digit());
+    let power = power.strip_prefix('+')?.parse().ok()?;
+    (is_number && power >= SHORTENED_EXPONENT_MIN).then_some(power)
 }
 
 fn octal_error(text: &str) -> Mismatch {

@@ -1,8 +1,8 @@
-use super::cell::{CellParser, check_identifier, format_raw};
+use super::cell::{CellParser, Suspicion, check_identifier, format_raw};
 use super::{CellKind, ColumnOptions, Grid, Layout, Rounding, TextFormat};
 use crate::content::{Cell, CellType, Datum, Kind};
 
-/// The error, the warning or else the value of a cell whose format has thousands separators.
+/// The error, the kind of suspicion or else the value of a cell whose format has thousands separators.
 fn read(ty: &CellType, options: &ColumnOptions, kind: CellKind, text: &str) -> String {
     let mut grid = Grid::new("t", Layout::Delimited(','));
     grid.start_row(1, 1);
@@ -10,9 +10,10 @@ fn read(ty: &CellType, options: &ColumnOptions, kind: CellKind, text: &str) -> S
     grid.mark_grouped(1, 0);
     let cell = grid.row(0).cell(0).unwrap();
     let parser = CellParser::new(&grid, ty, std::iter::once(cell)).with_options(options);
-    match (parser.parse(cell), parser.warning(cell)) {
+    match (parser.parse(cell), parser.suspicion(cell)) {
         (Err(error), _) => error.message,
-        (_, Some(_)) => "warning".to_owned(),
+        (_, Some(Suspicion::Misread(_))) => "misread".to_owned(),
+        (_, Some(Suspicion::Unusual(_))) => "unusual".to_owned(),
         (Ok(Datum::Raw(raw)), _) => format_raw(&ty.kind, raw),
         (Ok(Datum::Text(text)), _) => text,
         (Ok(other), _) => format!("{other:?}"),
@@ -67,7 +68,7 @@ fn formats_convert_values_to_text() {
         (TextFormat::Json, CellKind::Number, "+.5", "0.5"),
         (TextFormat::Json, CellKind::Text, "é\n\"\0", r#""é\n\"\u0000""#),
         (TextFormat::Json, CellKind::List, "[1]", "[1]"),
-        (TextFormat::Json, CellKind::Text, "[1]", "warning"),
+        (TextFormat::Json, CellKind::Text, "[1]", "misread"),
     ] {
         let options = ColumnOptions { format: Some(format), ..Default::default() };
         assert_eq!(read(&CellType::new(Kind::Text), &options, kind, text), expected);
@@ -75,22 +76,33 @@ fn formats_convert_values_to_text() {
 }
 
 #[test]
-fn damaged_cells_are_warnings_unless_raw() {
+fn damaged_cells_are_suspected_unless_raw() {
     let raw = ColumnOptions { format: Some(TextFormat::Raw), ..Default::default() };
-    for (is_list, kind, damaged, intact) in [
-        (false, CellKind::Text, "#ERROR! #SPILL! Err:502", "#FF0000 #1! (Fire,Ice)"),
-        (false, CellKind::Text, "7.65612E+16 7,65612E+16 1E+11", "1E+05 1E234 1.xE+16"),
-        (true, CellKind::Text, "(Fire,Ice) ()", "Fire,Ice(2) [(a)]"),
-        (true, CellKind::Number, "101102103 1200", "101"),
+    for (is_list, kind, misread, unusual, intact) in [
+        (false, CellKind::Text, "#ERROR! #SPILL! Err:502", "", "#FF0000 #1! (Fire,Ice)"),
+        (
+            false,
+            CellKind::Text,
+            "7.65612E+16 7,65612E+16 1E+11 1.8E+19",
+            "-1E+12 1.5E+20",
+            "1E+05 1E234 1.xE+16 12E+16",
+        ),
+        (true, CellKind::Text, "(Fire,Ice) (a|b) ()", "(none) (a),(b)", "Fire,Ice(2) [(a)]"),
+        (true, CellKind::Number, "101102103 1200", "", "101"),
     ] {
         let mut ty = CellType::new(Kind::Text);
         ty.is_list = is_list;
-        for text in damaged.split(' ') {
-            assert_eq!(read(&ty, &ColumnOptions::default(), kind, text), "warning", "{text}");
-            assert_ne!(read(&ty, &raw, kind, text), "warning", "{text}");
-        }
-        for text in intact.split(' ') {
-            assert_ne!(read(&ty, &ColumnOptions::default(), kind, text), "warning", "{text}");
+        let suspicion = |options: &ColumnOptions, text: &str| {
+            let found = read(&ty, options, kind, text);
+            ["misread", "unusual"].into_iter().find(|word| *word == found)
+        };
+        for (texts, expected) in
+            [(misread, Some("misread")), (unusual, Some("unusual")), (intact, None)]
+        {
+            for text in texts.split_whitespace() {
+                assert_eq!(suspicion(&ColumnOptions::default(), text), expected, "{text}");
+                assert_eq!(suspicion(&raw, text), None, "{text}");
+            }
         }
     }
 }

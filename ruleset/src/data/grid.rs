@@ -85,6 +85,8 @@ pub struct Grid {
     /// The columns and names of the fields of records, in order.
     pub(crate) fields: Vec<(usize, String)>,
     pub(super) warnings: Vec<Problem>,
+    /// The values that lost a part of their text to the source's syntax.
+    pub(crate) misreads: Vec<Problem>,
     text: String,
     /// The row numbers and columns of cells with thousands separators, in order.
     pub(super) grouped: Vec<(u32, u32)>,
@@ -143,6 +145,7 @@ impl Grid {
             guessed_encoding: None,
             fields: Vec::new(),
             warnings: Vec::new(),
+            misreads: Vec::new(),
             text: String::new(),
             grouped: Vec::new(),
             entries: Vec::new(),

@@ -7,7 +7,7 @@ use crate::content::Kind;
 /// Maximum number of items in one cell of a sheet.
 const ITEMS_MAX: usize = 65_536;
 /// Item separators, in order of precedence.
-const SEPARATORS: [char; 4] = ['\n', '|', ';', ','];
+pub(super) const SEPARATORS: [char; 4] = ['\n', '|', ';', ','];
 
 /// Returns the items, and whether commas separate them.
 pub(super) fn split<'a>(text: &'a str, kind: &Kind) -> Result<(Vec<&'a str>, bool), Mismatch> {

@@ -1,8 +1,8 @@
 //! The compiler's inputs besides rule sources: plain files and data tables.
 //!
 //! A table source becomes a [`Grid`] of untyped cells, and [`read_tables`] gives them their declared types.
-//! A cell with two possible meanings is an error, and a cell that is not served is a warning. `docs/reference.md`
-//! lists the accepted shapes and spellings.
+//! A cell that is ambiguous or misread is an error, and a cell that is not served is a warning.
+//! `docs/reference.md` lists the accepted shapes and spellings.
 
 pub(crate) mod amount;
 pub(crate) mod cell;
@@ -17,7 +17,7 @@ pub(crate) mod json;
 mod list;
 pub(crate) mod number;
 mod omitted;
-mod outliers;
+pub(crate) mod outliers;
 mod report;
 mod rows;
 pub(crate) mod shape;

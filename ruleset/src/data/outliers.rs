@@ -1,54 +1,63 @@
-//! Finds the number in a sheet's column that is valid, but probably not meant as it is read.
+//! Finds the numbers in a column that are valid, but not meant as they are read.
 
 use super::cell::Mismatch;
-use super::grid::{GridCell, quoted};
+use super::grid::{Grid, GridCell, quoted};
+use crate::content::Kind;
 
-/// The spellings of one column's numbers. Each cell has its index among the data rows.
-#[derive(Default)]
-pub(super) struct Numbers<'a> {
-    /// The magnitudes of the numbers that have neither thousands separators nor `%`.
-    plain: Vec<f64>,
-    percentages: Vec<(usize, GridCell<'a>, f64)>,
-    /// The numbers whose separators could also be those of a list.
-    grouped: Vec<(usize, GridCell<'a>, f64)>,
+/// Whether a cell is spelled as an outlier is. A column without such a cell needs no search.
+pub(super) fn is_candidate(grid: &Grid, cell: GridCell<'_>) -> bool {
+    cell.text.contains(['%', ',', ' ']) || grid.is_grouped(cell)
 }
 
-impl<'a> Numbers<'a> {
-    /// `is_formatted` says that a workbook shows the cell with thousands separators.
-    pub(super) fn add(&mut self, row: usize, cell: GridCell<'a>, value: f64, is_formatted: bool) {
+/// Describes the outliers among a column's `numbers`. Each number has an index, its cell and its raw value.
+pub(crate) fn find<'a>(
+    grid: &Grid,
+    kind: &Kind,
+    numbers: impl Iterator<Item = (usize, GridCell<'a>, i64)>,
+) -> impl Iterator<Item = (usize, Mismatch)> {
+    let unit = match kind {
+        Kind::Int => Some(1.0),
+        Kind::Decimal => Some(1e6),
+        _ => None,
+    };
+    let (mut plain, mut percentages, mut lists) = (Vec::new(), Vec::new(), Vec::new());
+    let mut has_thousands = false;
+    for ((index, cell, raw), unit) in numbers.map_while(|number| Some((number, unit?))) {
         let digits: String = cell.text.chars().filter(char::is_ascii_digit).collect();
-        let value = value.abs();
-        let is_whole = digits.parse() == Ok(value);
+        let value = raw as f64 / unit;
+        let is_whole = digits.parse() == Ok(value.abs());
         if cell.text.ends_with('%') {
-            self.percentages.push((row, cell, value));
-        } else if is_whole && (is_formatted || cell.text.contains([',', ' '])) {
+            percentages.push((index, cell.text, value));
+        } else if is_whole && is_candidate(grid, cell) {
             // An id has no leading zero, and `1,500` is more often an amount.
             let mut groups = digits.as_bytes().rchunks(3);
-            if digits.len() >= 6 && groups.all(|group| group[0] != b'0') {
-                self.grouped.push((row, cell, value));
+            match digits.len() >= 6 && groups.all(|group| group[0] != b'0') {
+                true => lists.push((index, cell.text, value)),
+                false => has_thousands = true,
             }
-        } else if value > 0.0 {
-            self.plain.push(value);
+        } else if raw != 0 {
+            plain.push(value.abs());
         }
     }
-
-    /// Returns the first such cell's row, and a description.
-    pub(super) fn outlier(mut self) -> Option<(usize, Mismatch)> {
-        self.plain.sort_by(f64::total_cmp);
-        let (min, max) = (*self.plain.first()?, *self.plain.last()?);
-        let median = self.plain[self.plain.len() / 2];
-        if let Some((row, cell, value)) = self.grouped.iter().find(|one| one.2 >= 100.0 * max) {
-            let predicate =
-                format!("is read as {value}, but the column's plain numbers are at most {max}");
-            let help = "declare the column as a list, or write the number without separators";
-            return Some((*row, Mismatch::new(cell.text, predicate).help(help)));
-        }
-        let is_other_scale = |value: f64| median > 1.0 && (value < min || median > 10.0 * value);
-        let (row, cell, value) =
-            self.percentages.iter().find(|one| one.2 > 0.0 && is_other_scale(one.2))?;
+    plain.sort_by(f64::total_cmp);
+    let [min, median, max] = [0, plain.len() / 2, plain.len().saturating_sub(1)]
+        .map(|at| plain.get(at).copied().unwrap_or(0.0));
+    // Where amounts have separators, only those below 1,000 are plain.
+    lists.retain(|(.., value)| !has_thousands && max > 0.0 && value.abs() >= 100.0 * max);
+    let is_other_scale = |size: f64| size > 0.0 && (size < min || median > 10.0 * size);
+    percentages.retain(|(.., value)| median > 1.0 && is_other_scale(value.abs()));
+    let lists = lists.into_iter().map(move |(index, text, value)| {
+        let predicate =
+            format!("is read as {value}, but the column's plain numbers are at most {max}");
+        let help = format!("declare the column as a list, or write `{value}` without separators");
+        (index, Mismatch::new(text, predicate).help(help))
+    });
+    lists.chain(percentages.into_iter().map(move |(index, text, value)| {
         let predicate =
             format!("is read as {value}, but the column also has {}", quoted(&median.to_string()));
-        let help = "write all cells of the column with `%`, or none";
-        Some((*row, Mismatch::new(cell.text, predicate).help(help)))
-    }
+        let help = format!(
+            "write all cells of the column with `%`, or none; write `{value}` if that is the number"
+        );
+        (index, Mismatch::new(text, predicate).help(help))
+    }))
 }

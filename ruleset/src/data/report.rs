@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::Problem;
 use super::cell::Mismatch;
 use super::grid::{Grid, GridRow, quoted};
+use super::{Problem, TableSpec};
 
 /// Maximum errors reported per column, so that a wrong type does not hide the other columns' errors.
 const COLUMN_ERRORS_MAX: usize = 5;
@@ -28,9 +28,20 @@ pub(super) struct Report {
     warning_counts: BTreeMap<Option<String>, usize>,
     shown: usize,
     hidden: usize,
+    /// Whether misread cells are only warnings.
+    is_earlier: bool,
 }
 
 impl Report {
+    pub(super) fn of(spec: &TableSpec) -> Report {
+        Report { is_earlier: spec.is_earlier, ..Report::default() }
+    }
+
+    /// A report in which only the cells that do not parse are errors.
+    pub(super) fn tolerant() -> Report {
+        Report { is_earlier: true, ..Report::default() }
+    }
+
     pub(super) fn has_errors(&self) -> bool {
         self.shown > 0
     }
@@ -69,6 +80,25 @@ impl Report {
             return;
         }
         self.error(locate(grid, row, source, describe()));
+    }
+
+    /// Adds an error about a source that has a meaning, but not the one that its author intended.
+    pub(super) fn misread(&mut self, problem: Problem) {
+        if self.is_earlier { self.warning(problem) } else { self.error(problem) }
+    }
+
+    /// Like [`Report::misread`], for a cell.
+    pub(super) fn misread_cell(
+        &mut self,
+        grid: &Grid,
+        row: &GridRow<'_>,
+        source: Option<&Source>,
+        mismatch: Mismatch,
+    ) {
+        match self.is_earlier {
+            true => self.cell_warning(grid, row, source, mismatch),
+            false => self.row_error(grid, row, source, || mismatch),
+        }
     }
 
     /// Adds a warning about a cell. Only a column's first few are shown.

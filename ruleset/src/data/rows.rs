@@ -1,16 +1,15 @@
 //! Converts the rows of one source to typed values.
 
-use super::TableSpec;
 use super::amount::{MarkHint, detect_mark};
-use super::cell::{CellParser, Mismatch, check_identifier};
+use super::cell::{CellParser, Mismatch, Suspicion, check_identifier};
 use super::grid::{
     CELLS_MAX, CellKind, Grid, GridCell, GridRow, HEADING_ROWS_MAX, Layout, MAP_KEY,
     SOURCE_BYTES_MAX, quoted,
 };
 use super::headings::{Headings, is_total};
-use super::outliers::Numbers;
 use super::report::Report;
 use super::shape::{self, Comparison};
+use super::{TableSpec, outliers};
 use crate::content::{Column, Datum, Kind, ROWS_MAX};
 
 /// The values of a table's data rows. A cell with an error is [`Datum::Empty`].
@@ -66,8 +65,8 @@ impl Rows {
         reader.warn_of_odd_rows(report);
         if grid.is_sheet() && !report.has_errors() {
             reader.warn_of_first_row(report);
-            reader.warn_of_outliers(&self.values[start..], report);
         }
+        reader.check_outliers(&self.values[start..], report);
         Some(())
     }
 }
@@ -162,10 +161,11 @@ impl<'a> RowReader<'a> {
                 true => self.key(index, row, column),
                 false => self.value(index, cell, column),
             };
-            if value.is_ok()
-                && let Some(warning) = cell.and_then(|cell| self.parsers[index].warning(cell))
-            {
-                report.cell_warning(self.grid, row, source, warning);
+            let parsed = cell.filter(|_| value.is_ok());
+            match parsed.and_then(|cell| self.parsers[index].suspicion(cell)) {
+                Some(Suspicion::Misread(one)) => report.misread_cell(self.grid, row, source, one),
+                Some(Suspicion::Unusual(one)) => report.cell_warning(self.grid, row, source, one),
+                None => {}
             }
             if cell.is_none() {
                 self.default_bytes += self.defaults[index].map_or(0, text_bytes);
@@ -281,31 +281,32 @@ impl<'a> RowReader<'a> {
         }
     }
 
-    /// Warns of a number that is spelled unlike the rest of its column. `values` are those of the data rows.
-    fn warn_of_outliers(&self, values: &[Vec<Datum>], report: &mut Report) {
+    /// Rejects the numbers that are spelled unlike the rest of their column. `values` are those of the data rows.
+    fn check_outliers(&self, values: &[Vec<Datum>], report: &mut Report) {
         let (grid, columns) = (self.grid, self.spec.def.declared_columns());
-        let is_odd =
-            |cell: GridCell<'_>| cell.text.contains(['%', ',', ' ']) || grid.is_grouped(cell);
-        let mut suspects = vec![false; self.readers.len()];
+        let mut has_candidate = vec![false; self.readers.len()];
         for cell in self.headings.rows(grid).flat_map(|row| row.cells()) {
-            suspects.get_mut(cell.column).into_iter().for_each(|one| *one = *one || is_odd(cell));
+            if let Some(found) = has_candidate.get_mut(cell.column) {
+                *found = *found || outliers::is_candidate(grid, cell);
+            }
         }
         for (index, (column, source)) in columns.iter().zip(&self.headings.sources).enumerate() {
-            let (Some(at), Kind::Int | Kind::Decimal) = (source.column, &column.ty.kind) else {
+            let is_numeric = matches!(column.ty.kind, Kind::Int | Kind::Decimal);
+            let Some(at) = source.column.filter(|at| is_numeric && has_candidate[*at]) else {
                 continue;
             };
-            let unit = if column.ty.kind == Kind::Decimal { 1e6 } else { 1.0 };
-            let mut numbers = Numbers::default();
-            let rows = self.headings.rows(grid).zip(values).take_while(|_| suspects[at]);
-            for (position, (row, values)) in rows.enumerate() {
-                if let (Some(cell), Datum::Raw(raw)) = (row.cell(at), &values[index]) {
-                    numbers.add(position, cell, *raw as f64 / unit, grid.is_grouped(cell));
-                }
-            }
-            if let Some((position, mismatch)) = numbers.outlier()
-                && let Some(row) = self.headings.rows(grid).nth(position)
-            {
-                report.cell_warning(grid, &row, Some(source), mismatch);
+            let rows = self.headings.rows(grid).zip(values).enumerate();
+            let numbers = rows.filter_map(|(position, (row, values))| match values[index] {
+                Datum::Raw(raw) => Some((position, row.cell(at)?, raw)),
+                _ => None,
+            });
+            for (position, mismatch) in outliers::find(grid, &column.ty.kind, numbers) {
+                report.misread_cell(
+                    grid,
+                    &self.headings.row(grid, position),
+                    Some(source),
+                    mismatch,
+                );
             }
         }
     }
@@ -317,7 +318,7 @@ impl<'a> RowReader<'a> {
             grid.error(format!("{}: {message}", grid.row_name(row))).at(row.line, 0).help(help)
         };
         let mut as_data = |row: &GridRow<'a>| {
-            let mut own = Report::default();
+            let mut own = Report::tolerant();
             let values = self.read(row, &mut own);
             (row.cells().count() > 1 && !own.has_errors()).then_some(values)
         };

@@ -31,6 +31,9 @@ pub struct TableSpec {
     pub records: Vec<String>,
     /// Reading options by column name. A column without an entry has the defaults.
     pub columns: BTreeMap<String, ColumnOptions>,
+    /// Whether the table belongs to an [earlier version](crate::lang::Options::earlier), whose misread cells are
+    /// only warnings.
+    pub(crate) is_earlier: bool,
 }
 
 impl TableSpec {
@@ -49,6 +52,7 @@ impl TableSpec {
             encoding: None,
             records: Vec::new(),
             columns: BTreeMap::new(),
+            is_earlier: false,
         }
     }
 }

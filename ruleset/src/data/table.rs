@@ -38,7 +38,7 @@ pub fn read_tables(
     inputs: &dyn Inputs,
     loot: &BTreeSet<String>,
 ) -> Vec<TableRows> {
-    let mut reports: Vec<Report> = specs.iter().map(|_| Report::default()).collect();
+    let mut reports: Vec<Report> = specs.iter().map(Report::of).collect();
     let tables: Vec<Option<Table<'_>>> = specs
         .iter()
         .zip(&mut reports)
@@ -83,6 +83,7 @@ impl<'a> Table<'a> {
             let grid = inputs.table_source(&spec.source(from));
             let Ok(grid) = grid.map_err(|problem| report.error(problem)) else { continue };
             grid.warnings.iter().for_each(|problem| report.warning(problem.clone()));
+            grid.misreads.iter().for_each(|problem| report.misread(problem.clone()));
             let Some(headings) = headings::find(spec, &grid, report) else { continue };
             if let Some(problem) = omitted::warning(spec, &grid, &headings) {
                 report.warning(problem);

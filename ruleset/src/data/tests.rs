@@ -357,3 +357,55 @@ fn records_may_be_a_list_or_a_map() {
         assert!(problem.starts_with(&format!("t.yaml:{expected}")), "{text}: {problem}");
     }
 }
+
+#[test]
+fn outliers_are_errors_but_consistent_columns_are_not() {
+    let read = |cells: &str, is_earlier| {
+        let rows = (1..).zip(cells.split('|')).map(|(id, cell)| [id.to_string(), cell.to_owned()]);
+        let grid =
+            Grid::from_rows("t.csv", [["id", "v"].map(String::from)].into_iter().chain(rows));
+        let mut spec = spec("t", vec![column("id", Kind::Int), column("v", Kind::Decimal)]);
+        spec.is_earlier = is_earlier;
+        read_tables(&[spec], &Grids(vec![("t.csv", grid)]), &BTreeSet::new()).remove(0)
+    };
+    for (cells, lines) in [
+        ("5|10|25%|30|35 %", &[4, 6][..]),
+        ("101|102|101,102,103", &[4]),
+        ("5|10|0.25", &[]),
+        ("5%|10%|25%|0", &[]),
+        ("0.05|0.1|25%|1", &[]),
+        ("1.5|2|175%", &[]),
+        ("101|102|101102103", &[]),
+        ("95|999|8 861|310 908", &[]),
+        ("310 908|292 697", &[]),
+    ] {
+        let (table, earlier) = (read(cells, false), read(cells, true));
+        let found = |table: &TableRows| Vec::from_iter(table.problems.iter().map(|one| one.line));
+        assert_eq!((&found(&table)[..], table.has_errors()), (lines, !lines.is_empty()), "{cells}");
+        assert_eq!((&found(&earlier)[..], earlier.rows.len()), (lines, cells.split('|').count()));
+    }
+}
+
+#[test]
+fn misread_records_are_errors_but_an_unused_anchor_is_not() {
+    let problems = |value: &str, kind| {
+        let text = format!("- {{id: 1, v: '5'}}\n- id: 2\n  v: {value}\n- {{id: 3, v: '30'}}\n");
+        let grid = crate::import::records("t.yaml", &text).unwrap();
+        let mut column = column("v", kind);
+        column.is_optional = true;
+        let table = read(vec![self::column("id", Kind::Int), column], grid);
+        (table.has_errors(), messages(&table).concat())
+    };
+    for (value, kind, is_error, part) in [
+        ("25%", Kind::Decimal, true, "t.yaml:3: record 2, field `v`: `25%` is read as 0.25"),
+        ("&cRed Sword", Kind::Text, true, "t.yaml:3:6: `&cRed` is read as an anchor"),
+        ("&7Épée", Kind::Text, true, "t.yaml:3:6: `&7Épée` is read as an anchor"),
+        ("&l&cRed", Kind::Text, true, "t.yaml:3:6: `&l&cRed` is read as an anchor"),
+        ("&default Sword", Kind::Text, false, "an anchor that nothing refers to"),
+        ("&a1 7", Kind::Decimal, false, "an anchor that nothing refers to"),
+    ] {
+        let (has_errors, found) = problems(value, kind);
+        assert!(has_errors == is_error && found.contains(part), "{value}: {found}");
+    }
+    assert_eq!(problems("'&cRed Sword'", Kind::Text), (false, String::new()));
+}

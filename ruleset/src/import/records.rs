@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use cairn_bundle::problem::line_col;
+
 use super::document::{self, Node, Value};
 use super::report::Position;
 use crate::data::grid::{FLAT_VALUE, MAP_KEY, WARNINGS_MAX, quoted};
@@ -36,14 +38,19 @@ pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
     let mut warnings = Vec::new();
     let mut warn = |position: Position, message: String| {
         if warnings.len() < WARNINGS_MAX {
-            warnings.push(Problem::error(file, message).at(position.line, position.column));
+            warnings.push((position, message));
         }
     };
     let extension = file.rsplit('.').next().unwrap_or("").to_ascii_lowercase();
     let text = cairn_bundle::bom::without_bom(text);
     let is_json = matches!(extension.as_str(), "json" | "jsonc");
     let root = document::stream(is_json, text, under, &mut each, &mut warn);
-    warnings.into_iter().for_each(|warning| reader.grid.warn(warning));
+    for (position, message) in warnings {
+        match lost_colour_code(file, text, position).filter(|_| !is_json) {
+            Some(problem) => reader.grid.misreads.push(problem),
+            None => reader.grid.warn(reader.error(position, &message)),
+        }
+    }
     match root {
         Ok(root) if root.is_list() || root.is_map() => Ok(reader.grid),
         // YAML's `Body:` without items.
@@ -55,6 +62,32 @@ pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
         }
         Err((position, reason)) => Err(problem.unwrap_or_else(|| reader.error(position, &reason))),
     }
+}
+
+/// Describes the unused anchor before the YAML value at `position`, if it is a colour code such as `&cRed` rather
+/// than a name such as `&default`.
+fn lost_colour_code(file: &str, text: &str, position: Position) -> Option<Problem> {
+    let mut lines = text.split_inclusive('\n');
+    let start: usize =
+        lines.by_ref().take(position.line.checked_sub(1)? as usize).map(str::len).sum();
+    let chars = lines.next().unwrap_or("").chars().take(position.column.saturating_sub(1) as usize);
+    // An empty value has the position of the next token.
+    let before = text[..start + chars.map(char::len_utf8).sum::<usize>()]
+        .trim_end_matches(|c: char| c.is_whitespace() || c == '-');
+    let word = before.rsplit(|c: char| c.is_whitespace() || "[{,".contains(c)).next()?;
+    let is_code = match word.as_bytes() {
+        [b'&', b'0'..=b'9' | b'#', _, ..] => true,
+        [b'&', b'a'..=b'f' | b'k'..=b'o' | b'r', next, ..] => {
+            !matches!(next, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-')
+        }
+        _ => false,
+    };
+    is_code.then(|| {
+        let (line, column) = line_col(text, (before.len() - word.len()) as u32);
+        let message = format!("{} is read as an anchor, so the text loses it", quoted(word));
+        let help = "put the text in quotes; if it is an anchor, remove it or refer to it";
+        Problem::error(file, message).at(line, column).help(help)
+    })
 }
 
 struct Reader<'a> {

@@ -71,8 +71,8 @@ fn declared_rows_are_skipped() {
     check(&spec, "csv", &["# a, b\n".repeat(300) + "x\ny;;2"], &["x Empty", "y 2", warning]);
     let error = "0.csv:1:1: row 1, column `a`: `#N/A` is a spreadsheet error";
     check(&spec, "csv", &["#N/A,,1"], &[error]);
-    let warning = "0.csv:1:1: row 1, column `a`: `#SPILL!` looks like a spreadsheet error";
-    check(&spec, "csv", &["#SPILL!,,1"], &["#SPILL! 1", warning]);
+    let error = "0.csv:1:1: row 1, column `a`: `#SPILL!` looks like a spreadsheet error";
+    check(&spec, "csv", &["#SPILL!,,1"], &[error]);
 }
 
 #[test]

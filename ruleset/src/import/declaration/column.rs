@@ -6,7 +6,7 @@ use crate::content::{CellType, Datum, Kind};
 use crate::data::cell::{CellParser, Mismatch, SPREADSHEET_ERRORS, check_identifier};
 use crate::data::grid::quoted;
 use crate::data::instant::local_time;
-use crate::data::{CellKind, ColumnOptions, Grid, GridCell, GridRow, Layout, TextFormat};
+use crate::data::{CellKind, ColumnOptions, Grid, GridCell, GridRow, Layout, TextFormat, outliers};
 
 const LOCAL_DATES: &str =
     "is text because its dates have no offset; an `instant` column needs a `time_zone`";
@@ -136,7 +136,10 @@ impl<'a> Column<'a> {
                     remark.or_else(|| self.cells().any(is_local).then(|| LOCAL_DATES.to_owned()))
                 );
             } else if !is_cautious {
-                return Ok(None);
+                outlier = self.outlier();
+                if outlier.is_none() {
+                    return Ok(None);
+                }
             } else if let Some(doubt) = self.doubt() {
                 outlier = Some(doubt);
             } else {
@@ -147,6 +150,16 @@ impl<'a> Column<'a> {
             }
         }
         Err(outlier.unwrap_or(last_error))
+    }
+
+    /// Describes a number that the compiler would reject as misread.
+    fn outlier(&self) -> Option<String> {
+        let (grid, _) = self.files.first()?;
+        let numbers = self.cells().zip(self.values()).filter_map(|(cell, value)| match value {
+            Ok(Datum::Raw(raw)) => Some((0, cell, raw)),
+            _ => None,
+        });
+        outliers::find(grid, &self.ty.kind, numbers).next().map(|(_, one)| one.message)
     }
 
     /// Describes a cell that has the current type, but may mean something else.

@@ -138,10 +138,11 @@ fn player(session: &mut Session<'_>, at: At) -> Option<u64> {
         session.error(Code::OutOfRange, at, message, cause, "write the player's id, or remove it");
     } else if let Some(help) = mistyped_id_help(&text) {
         let message = format!("{snippet} looks like a mistyped id");
-        session.report(
-            Diagnostic::warning(Code::WrongShape, session.span(at), message)
+        session.reject(
+            Diagnostic::error(Code::WrongShape, session.span(at), message)
                 .cause("it is neither a number nor a UUID, so it matches only this exact text")
                 .help(help),
+            "if that is the player's name",
         );
     }
     Some(id)

@@ -96,7 +96,8 @@ fn load_tables(session: &mut Session<'_>, scope: &mut Scope, inputs: &dyn Inputs
     let Content { tables, referenced_loot, .. } = &mut scope.content;
     // References need their targets, so no source is read until all declarations are valid.
     let specs: Option<Vec<TableSpec>> = tables.iter().map(|table| table.spec.clone()).collect();
-    let Some(specs) = specs.filter(|specs| !specs.is_empty()) else { return };
+    let Some(mut specs) = specs.filter(|specs| !specs.is_empty()) else { return };
+    specs.iter_mut().for_each(|spec| spec.is_earlier = session.is_earlier);
     let loot = scope.tables.iter().flat_map(|table| table.id.iter().chain([&table.name]));
     let read = read_tables(&specs, inputs, &loot.cloned().collect());
     for ((table, spec), mut read) in tables.iter_mut().zip(&specs).zip(read) {

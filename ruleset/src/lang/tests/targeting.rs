@@ -108,6 +108,8 @@ fn invalid_declarations_are_reported_once() {
         (r#"players = ["17\tAda"]"#, "C0307 its own item"),
         (r#"players = ["\"17\""]"#, "C0307 quotes"),
         (r#"players = ["7.65612E+16"]"#, "C0307 spreadsheet"),
+        (r#"players = ["7.6E+16"]"#, "C0307 # allow C0307"),
+        (r#"players = ["1.5", "Ada, the Great"] # allow C0307"#, ""),
         (r#"players = ["7,65612E+16"]"#, "C0307 spreadsheet"),
         ("share = 5", "C0609 0.05 for 5 %"),
     ] {

@@ -106,8 +106,9 @@ fn add(
     let head =
         format!("ruleset \"{ruleset}\" {{\n  dialect = 1\n  context = \"{ruleset}@1\"\n}}\n\n");
     let mut source = Source { name: format!("{table}{SUFFIX}"), text: head + &declaration.text };
-    // Compile the new file alone, to detect malformed rows regardless of other files' errors.
-    let compiled = compile::check_at(folder, vec![source.clone()], Options::default());
+    // Compile the new file alone, to detect malformed rows regardless of other files' errors. Misread cells
+    // only warn here, because accepting one takes an edit of this declaration.
+    let compiled = compile::check_at(folder, vec![source.clone()], Options::EARLIER);
     if compiled.program.is_none() {
         return Err(local::invalid_rules(file, &compiled));
     }
