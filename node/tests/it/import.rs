@@ -109,13 +109,45 @@ fn strict_writes_nothing_and_json_lists_everything() {
     let quality = item_at("/pools/0/entries/1/quality");
     assert_eq!(
         (&quality["fate"], &quality["effect"], &quality["line"], &quality["column"]),
-        (&"left_out".into(), &"odds".into(), &22.into(), &22.into())
+        (&"left_out".into(), &"bonus".into(), &22.into(), &22.into())
     );
     assert_eq!(item_at("/pools/1/conditions/1/chance")["fate"], "carried");
     let document = cairn().dir(dir).run("import minecraft data -o json").json();
     let items = document["items"].as_array().unwrap();
     assert!(items.iter().all(|item| item["fate"] != "carried"), "{items:?}");
     assert!(!dir.join("rules").exists());
+}
+
+#[test]
+fn every_importer_refuses_changed_odds_until_they_are_allowed() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = folder.path();
+    let wolf = doc_block("json Drop_Wolf.json");
+    for (name, text) in [
+        ("crypt.json", CRYPT.replacen("\"rolls\"", "\"tries\": 2, \"rolls\"", 1)),
+        ("wolf.json", wolf.replace("\"Empty\"", "\"Other\"")),
+        ("game.yaml", doc_block("yaml game.yaml").replace("900", "9_900")),
+        ("map.yaml", doc_block("yaml map.yaml").to_owned()),
+        ("loot.csv", "Item,Weight,Pieces\ngem,1,5\n".to_owned()),
+    ] {
+        fs::write(dir.join(name), text).unwrap();
+    }
+    let cli = cairn().dir(dir);
+    let inputs = [
+        "minecraft crypt.json",
+        "hytale wolf.json",
+        "values game.yaml --mapping map.yaml",
+        "table loot.csv",
+    ];
+    for (index, input) in inputs.into_iter().enumerate() {
+        let (out, flag) = (format!("rules{index}"), "--allow-changed-odds");
+        cli.run(&*format!("import {input}")).exits(3).prints(&["odds)", flag]);
+        let refused = cli.run(&*format!("import {input} --out {out} -o json")).exits(3);
+        assert_eq!(serde_json::from_str::<Value>(&refused.stdout).unwrap()["written"], false);
+        assert!(refused.stderr.contains(flag) && !dir.join(&out).exists(), "{input}");
+        cli.ok(&*format!("import {input} --out {out} {flag}"));
+        cli.ok(&*format!("check {out}"));
+    }
 }
 
 fn write_zip(path: &Path, files: &[(&str, &str)]) {
@@ -264,7 +296,7 @@ fn links_are_followed_or_reported() {
             .unwrap();
     }
     let Output { stdout: out, stderr: err, .. } =
-        cairn().dir(dir).run("import minecraft data --out rules").ok();
+        cairn().dir(dir).run("import minecraft data --out rules --allow-changed-odds").ok();
     assert_eq!(out.lines().count(), 4, "{out}{err}");
     assert!(out.contains("hunt_bosses_lich") && out.contains("hunt_one"), "{out}");
     assert!(err.contains("left out (odds): data/hunt/loot_table/broken"), "{err}");
@@ -336,7 +368,9 @@ fn a_monster_database_becomes_loot_and_data_and_is_imported_again() {
     assert_eq!(out, "");
 
     fs::write(dir.join("map.yaml"), "map: [{path: monsters, data: monsters}]").unwrap();
-    cairn().dir(dir).ok(&import);
+    cairn().dir(dir).exits(3, &import);
+    assert!(dir.join("rules/loot.rules.hcl").exists());
+    cairn().dir(dir).ok(&[&import[..], &["--allow-changed-odds"]].concat());
     assert!(!dir.join("rules/loot.rules.hcl").exists(), "a stale loot table remains");
 }
 
@@ -357,7 +391,7 @@ fn a_hidden_sheet_is_reported_and_a_distant_cell_is_cheap() {
     );
     write_zip(&dir.join("loot.ods"), &[("content.xml", &content)]);
     let err = cairn().dir(dir).stderr(0, "import table loot.ods");
-    assert!(err.contains("the hidden sheet \"boss\" (effect: odds"), "{err}");
+    assert!(err.contains("the hidden sheet \"boss\"; --sheet"), "{err}");
     assert!(err.contains("1048003: a column without a heading"), "{err}");
     let err = cairn().dir(dir).stderr(0, "import table loot.ods --sheet boss");
     assert!(err.starts_with("boss (boss.rules.hcl): new"), "{err}");

@@ -49,7 +49,9 @@ impl Drops {
         let odds: Vec<Ratio> = candidates.iter().map(|one| one.odds).collect();
         let (weights, is_rounded) = ratio::weights(&odds);
         if is_rounded {
-            candidates.iter().for_each(|one| report_rounding(one.node, marks));
+            for (one, weight) in candidates.iter().zip(&weights) {
+                report_rounding(one.node, Effect::of_rounding(*weight as f64), marks);
+            }
         }
         let entries = weights.into_iter().zip(candidates.into_iter().map(|one| one.drops));
         Drops::Weighted { rolls: (1, 1), is_unique: false, entries: entries.collect() }
@@ -61,7 +63,7 @@ impl Drops {
         for one in candidates.into_iter().filter(|one| one.drops != Drops::Nothing) {
             let Some((chance, is_rounded)) = one.odds.chance() else { continue };
             if is_rounded {
-                report_rounding(one.node, marks);
+                report_rounding(one.node, one.odds.effect_of_rounding(), marks);
             }
             entries.push((chance, one.drops));
         }
@@ -137,9 +139,9 @@ fn entry(payout: Payout, count: Count) -> Entry {
     Entry { payout, weight: None, chance: None, count, when: None, fields: Vec::new() }
 }
 
-fn report_rounding(node: &Node, marks: &mut Marks) {
+fn report_rounding(node: &Node, effect: Effect, marks: &mut Marks) {
     let reason = "the entry is imported, but its probability is rounded to nine decimal places";
-    marks.omitted(node, Effect::Odds, reason, "write fewer digits to make it exact");
+    marks.omitted(node, effect, reason, "write fewer digits to make it exact");
 }
 
 struct Builder<'a> {

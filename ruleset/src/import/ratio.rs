@@ -1,5 +1,6 @@
 //! Exact fractions, and their conversion to the weights and chances of the rule language.
 
+use super::Effect;
 use crate::data::number::Exact;
 use crate::lang::limits::WEIGHT_SUM_MAX;
 use crate::loot::Chance;
@@ -71,6 +72,11 @@ impl Ratio {
             Some(chance) => Some((chance, false)),
             None => Some((Chance::new(to_billionths(capped.approximate()), ROUNDED_WHOLE)?, true)),
         }
+    }
+
+    /// The effect if [`Ratio::chance`] rounds.
+    pub(super) fn effect_of_rounding(self) -> Effect {
+        Effect::of_rounding(self.approximate() * ROUNDED_WHOLE as f64)
     }
 
     pub(super) fn approximate(self) -> f64 {

@@ -1,6 +1,7 @@
 //! The import report: the outcome for each part of a document.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 pub(super) use cairn_template::document::Position;
 use serde::Serialize;
@@ -27,6 +28,8 @@ pub enum Effect {
     Nothing,
     /// Changes an item's properties, but not its chance or count.
     Item,
+    /// Changes drops only with luck, an enchantment or an explosion. Without them, the odds are exact.
+    Bonus,
     /// Changes which items drop, their chances or their counts.
     Odds,
 }
@@ -38,9 +41,25 @@ impl Effect {
         match self {
             Effect::Nothing => "nothing",
             Effect::Item => "item",
+            Effect::Bonus => "bonus",
             Effect::Odds => "odds",
         }
     }
+
+    /// Returns the effect of rounding a weight or chance to about this many whole `units`. It changes the odds
+    /// if the error can exceed 0.1% of the value.
+    pub(super) fn of_rounding(units: f64) -> Effect {
+        if units < 500.0 { Effect::Odds } else { Effect::Nothing }
+    }
+}
+
+/// Whether a key or a heading names text that only describes its record.
+pub(super) fn is_note(key: &str) -> bool {
+    const NOTES: &str =
+        "note comment remark description desc doc schema title label displayname icon image";
+    let word = key.to_lowercase().replace(|c: char| !c.is_alphabetic(), "");
+    let word = word.strip_suffix('s').unwrap_or(&word);
+    key == "//" || NOTES.split(' ').any(|note| note == word)
 }
 
 /// The report entry for a leaf, or for a whole list or map.
@@ -100,6 +119,12 @@ impl Report {
         });
     }
 
+    /// Whether an omission changes the odds.
+    #[must_use]
+    pub fn changes_odds(&self) -> bool {
+        self.items.iter().any(|item| item.effect == Some(Effect::Odds))
+    }
+
     /// Returns the items with the given status.
     pub fn with(&self, fate: Fate) -> impl Iterator<Item = &Item> {
         self.items.iter().filter(move |item| item.fate == fate)
@@ -120,17 +145,33 @@ pub(super) struct Mark {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Marks {
     marks: Vec<Option<Mark>>,
+    /// The ids of the nodes that define loot. An unmarked value inside one changes the odds, unless it is a note.
+    loot: BTreeSet<usize>,
 }
 
 impl Marks {
+    /// Marks for a document that defines only loot.
     pub(super) fn of(document: &Document) -> Marks {
-        Marks { marks: vec![None; document.node_count] }
+        let mut marks = Marks::of_mixed(document);
+        marks.defines_loot(&document.root);
+        marks
+    }
+
+    /// Marks for a document in which [`Marks::defines_loot`] tells loot from other values.
+    pub(super) fn of_mixed(document: &Document) -> Marks {
+        Marks { marks: vec![None; document.node_count], loot: BTreeSet::new() }
+    }
+
+    pub(super) fn defines_loot(&mut self, node: &Node) {
+        self.loot.insert(node.id);
     }
 
     /// Keeps the more severe mark, or the earlier mark on a tie.
     fn set(&mut self, node: &Node, mark: Mark) {
         if let Some(slot) = self.marks.get_mut(node.id)
-            && slot.as_ref().is_none_or(|known| known.fate < mark.fate)
+            && slot
+                .as_ref()
+                .is_none_or(|known| (known.fate, known.effect) < (mark.fate, mark.effect))
         {
             *slot = Some(mark);
         }
@@ -189,7 +230,7 @@ pub(super) fn items(
     into: &mut Vec<Item>,
 ) {
     let mut walk = Walk { document, marks, unmarked_reason, into };
-    walk.node(&document.root, String::new());
+    walk.node(&document.root, String::new(), Effect::Nothing);
 }
 
 struct Walk<'a> {
@@ -200,7 +241,9 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn node(&mut self, node: &Node, pointer: String) {
+    /// `effect` is that of omitting an unmarked value of the enclosing node.
+    fn node(&mut self, node: &Node, pointer: String, effect: Effect) {
+        let effect = if self.marks.loot.contains(&node.id) { Effect::Odds } else { effect };
         if let Some(mark) = self.marks.get(node) {
             let mark = mark.clone();
             return self.item(node, pointer, mark);
@@ -208,22 +251,31 @@ impl Walk<'_> {
         match &node.value {
             Value::List(nodes) if !nodes.is_empty() => {
                 for (index, inner) in nodes.iter().enumerate() {
-                    self.node(inner, format!("{pointer}/{index}"));
+                    self.node(inner, format!("{pointer}/{index}"), effect);
                 }
             }
             Value::Map(entries) if !entries.is_empty() => {
                 let last = node.last_positions();
                 for (index, (key, inner)) in entries.iter().enumerate() {
                     let at = format!("{pointer}/{}", key.replace('~', "~0").replace('/', "~1"));
+                    let is_text = |node: &Node| node.text().is_some();
+                    let describes = (is_note(key) || key.eq_ignore_ascii_case("name"))
+                        && (is_text(inner)
+                            || (inner.is_list() && inner.list().iter().all(is_text)));
+                    let effect = if describes { Effect::Nothing } else { effect };
                     if last[key.as_str()] != index {
-                        let mark = omitted_mark("duplicate key; only the last value is used");
+                        // The value that replaces it tells whether it is loot.
+                        let is_loot = self.marks.loot.contains(&entries[last[key.as_str()]].1.id);
+                        let effect = if is_loot { Effect::Odds } else { effect };
+                        let mark =
+                            omitted_mark("duplicate key; only the last value is used", effect);
                         self.item(inner, at, mark);
                     } else {
-                        self.node(inner, at);
+                        self.node(inner, at, effect);
                     }
                 }
             }
-            _ => self.item(node, pointer, omitted_mark(self.unmarked_reason)),
+            _ => self.item(node, pointer, omitted_mark(self.unmarked_reason, effect)),
         }
     }
 
@@ -240,12 +292,12 @@ impl Walk<'_> {
     }
 }
 
-fn omitted_mark(reason: &str) -> Mark {
+fn omitted_mark(reason: &str, effect: Effect) -> Mark {
     Mark {
         fate: Fate::LeftOut,
         to: None,
         reason: Some(reason.to_owned()),
         hint: Some("check whether the rules need it".to_owned()),
-        effect: Some(Effect::Odds),
+        effect: Some(effect),
     }
 }

@@ -137,7 +137,7 @@ impl<'a> Converter<'a> {
             Some(number) if number <= 0 => {
                 let hint = "give it a positive weight if it should drop";
                 let reason = "without luck an entry of this weight is never drawn";
-                self.marks().omitted(weight, Effect::Odds, reason, hint);
+                self.marks().omitted(weight, Effect::Bonus, reason, hint);
                 Some(0)
             }
             Some(number) if number.unsigned_abs() <= WEIGHT_SUM_MAX => {
@@ -158,7 +158,7 @@ impl<'a> Converter<'a> {
             Some(0) => self.marks().imported(quality, "no luck bonus"),
             _ => self.marks().omitted(
                 quality,
-                Effect::Odds,
+                Effect::Bonus,
                 "it changes the weight with the player's luck, which is not supported",
                 "add an entry with a `when` if your game has luck; without luck the weight is exact",
             ),

@@ -149,7 +149,7 @@ impl<'a> Converter<'a> {
         if let Some(enchantment) = node.get("enchantment") {
             let reason = "each level adds a trial; only the unenchanted count is imported";
             let hint = "add rules on the trigger for the enchanted case, if your game has one";
-            self.marks().omitted(enchantment, Effect::Odds, reason, hint);
+            self.marks().omitted(enchantment, Effect::Bonus, reason, hint);
         }
         Some(Action::Add(Dist::successes(tries, odds)))
     }
@@ -157,23 +157,34 @@ impl<'a> Converter<'a> {
     /// Reports an unsupported function.
     fn skip_function(&mut self, node: &'a Node) {
         let name = function_type(node).map_or("", |(_, name)| name);
+        let formula = node.get("formula").and_then(Node::text).map(bare);
         let (effect, reason, hint) = match name {
             "set_count" | "limit_count" => (
                 Effect::Odds,
                 "this count depends on game state that rules cannot read",
                 "write the count by hand; until then the function is ignored",
             ),
-            "looting_enchant" | "enchanted_count_increase" | "apply_bonus" => (
+            "apply_bonus" if formula == Some("binomial_with_bonus_count") => (
                 Effect::Odds,
+                "its trials cannot be converted, and they apply without the enchantment too",
+                "write the count by hand; until then the function is ignored",
+            ),
+            "looting_enchant" | "enchanted_count_increase" | "apply_bonus" => (
+                Effect::Bonus,
                 "the count grows with an enchantment; only the unenchanted count is imported",
                 "add rules on the trigger for the enchanted case, if your game has one",
             ),
             "explosion_decay" => (
-                Effect::Odds,
+                Effect::Bonus,
                 "some of the items are lost in an explosion",
                 "let the game remove them",
             ),
-            "" if node.text().is_some() => (
+            "set_item" | "discard" => (
+                Effect::Odds,
+                "it replaces or removes the item",
+                "write an entry for the result by hand; until then the original item drops",
+            ),
+            _ if name == "reference" || node.text().is_some() => (
                 Effect::Odds,
                 "it refers to an item modifier file, which is not imported",
                 "copy that file's functions into this table",

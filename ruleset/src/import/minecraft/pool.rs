@@ -135,7 +135,7 @@ impl<'a> Converter<'a> {
             Some(Some(0)) => self.marks().imported(bonus, "no luck bonus"),
             _ => self.marks().omitted(
                 bonus,
-                Effect::Odds,
+                Effect::Bonus,
                 "it adds rolls with the player's luck, which is not supported",
                 "add rolls with `count` in a rule if your game has luck; otherwise they are exact",
             ),

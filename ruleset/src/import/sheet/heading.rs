@@ -1,8 +1,9 @@
 //! Maps column headings to their meanings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Question, Reading, Sheet, cell_ref};
+use crate::import::report::{Effect, is_note};
 
 /// The meaning of a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -145,9 +146,8 @@ const HEADINGS: [(Column, &[&str]); 9] = [
     ),
 ];
 
-/// Headings of comment columns.
-const NOTE_HEADINGS: [&str; 7] =
-    ["note", "notes", "comment", "comments", "description", "remark", "remarks"];
+/// Headings of columns that describe an item, besides notes.
+const PROPERTIES: [&str; 6] = ["name", "rarity", "price", "value", "cost", "category"];
 
 impl Column {
     /// Returns the column names that the command line accepts.
@@ -174,6 +174,8 @@ pub(super) struct Heading {
     columns: BTreeMap<Column, usize>,
     /// The number that means 100%, if the heading of the chances has a unit.
     pub(super) per: Option<u64>,
+    /// The columns of chances that only restate the weights.
+    derived: Vec<usize>,
 }
 
 impl Heading {
@@ -181,26 +183,35 @@ impl Heading {
         self.columns.get(&column).copied()
     }
 
-    /// Describes each column that has content and is not read.
-    pub(super) fn omissions(&self, sheet: &Sheet) -> Vec<String> {
-        let mut first_cells = BTreeMap::new();
+    /// Describes each column that has content and is not read. An unknown one may hold tables, counts or
+    /// conditions, so it counts as changing the odds if an entry has a cell in it.
+    pub(super) fn omissions(&self, sheet: &Sheet) -> Vec<(String, Effect)> {
+        let is_read = |at: &usize| self.columns.values().any(|known| known == at);
+        let (mut first_cells, mut in_entries) = (BTreeMap::new(), BTreeSet::new());
         for row in sheet.rows.iter().filter(|row| row.number >= self.row) {
             let texts = row.cells.iter().map(|cell| cell.text.trim()).enumerate();
-            for (at, text) in texts.filter(|(_, text)| !text.is_empty()) {
+            let texts = texts.filter(|(_, text)| !text.is_empty());
+            let is_entry = row.number > self.row && texts.clone().any(|(at, _)| is_read(&at));
+            for (at, text) in texts.filter(|(at, _)| !is_read(at)) {
                 first_cells.entry(at).or_insert((row.number, text));
+                in_entries.extend(is_entry.then_some(at));
             }
         }
-        first_cells.retain(|at, _| !self.columns.values().any(|known| known == at));
         let describe = |(at, (row, text)): (usize, (usize, &str))| {
             let subject = match row == self.row {
                 true => format!("the column `{text:.60}`"),
                 false => "a column without a heading".to_owned(),
             };
-            let effect = match NOTE_HEADINGS.contains(&normalize(text).as_str()) {
-                true => "nothing",
-                false => "odds, if it holds tables, counts, chances or conditions; see --column",
-            };
-            format!("{} {}: {subject} (effect: {effect})", sheet.name, cell_ref(row, at))
+            let is_descriptive =
+                row == self.row && (is_note(text) || PROPERTIES.contains(&&*normalize(text)));
+            let place = format!("{} {}: {subject}", sheet.name, cell_ref(row, at));
+            match is_descriptive || self.derived.contains(&at) || !in_entries.contains(&at) {
+                true => (place, Effect::Nothing),
+                false => (
+                    place + ", which may hold tables, counts or conditions; see --column",
+                    Effect::Odds,
+                ),
+            }
         };
         first_cells.into_iter().map(describe).collect()
     }
@@ -226,7 +237,8 @@ pub(super) fn find(sheet: &Sheet, reading: &Reading) -> Result<Option<Heading>, 
         if !has(&[Column::Item, Column::Entry]) || !has(&[Column::Weight, Column::Chance]) {
             continue;
         }
-        let mut heading = Heading { row: row.number, columns: BTreeMap::new(), per: None };
+        let mut heading =
+            Heading { row: row.number, columns: BTreeMap::new(), per: None, derived: Vec::new() };
         for (at, (cell, column)) in row.cells.iter().zip(&recognized).enumerate() {
             let text = cell.text.trim();
             // Ignore a column if a more precise column has the same information.
@@ -236,6 +248,7 @@ pub(super) fn find(sheet: &Sheet, reading: &Reading) -> Result<Option<Heading>, 
                 _ => false,
             };
             let Some(column) = column.filter(|column| !is_redundant(column)) else {
+                heading.derived.extend((*column == Some(Column::Chance)).then_some(at));
                 continue;
             };
             if let Some(other) = heading.columns.insert(column, at) {

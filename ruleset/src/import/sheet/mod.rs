@@ -22,6 +22,7 @@ use std::num::NonZeroU64;
 use heading::Heading;
 use odds::{Number, Unit};
 
+use super::Effect;
 use super::naming::id_error;
 use super::ratio::split_range;
 use crate::data::amount::parse;
@@ -177,6 +178,8 @@ pub struct Tables {
     pub tables: Vec<Table>,
     /// One message for each part of the sheet that was omitted.
     pub left_out: Vec<String>,
+    /// Whether one of those omissions changes the odds, or may.
+    pub changes_odds: bool,
 }
 
 /// Reads the loot tables of a sheet. Returns no tables if there is no recognizable header row.
@@ -204,10 +207,12 @@ pub fn tables_with(
         heading: &heading,
         reading,
         chances,
-        left_out: heading.omissions(sheet),
+        left_out: Vec::new(),
+        changes_odds: false,
         errors: Vec::new(),
         mark: Mark::Point,
     };
+    heading.omissions(sheet).into_iter().for_each(|(text, effect)| reader.omit(text, effect));
     match amount::mark(&reader.numbers(), reading.decimal) {
         Ok(mark) => reader.mark = mark,
         Err(question) => return Err(vec![question]),
@@ -236,7 +241,7 @@ pub fn tables_with(
     for (name, rows) in groups {
         if let Some(other) = spellings.insert(heading::normalize(&name), name.clone()) {
             reader.left_out.push(format!(
-                "{}: the rows of `{name}` are not part of `{other}` (effect: odds, if both mean the same table)",
+                "{}: the rows of `{name}` are not part of `{other}`; for one table, use one spelling",
                 sheet.name
             ));
         }
@@ -245,8 +250,8 @@ pub fn tables_with(
             Err(question) => reader.errors.push(question),
         }
     }
-    let Reader { errors, left_out, .. } = reader;
-    if errors.is_empty() { Ok(Tables { tables, left_out }) } else { Err(errors) }
+    let Reader { errors, left_out, changes_odds, .. } = reader;
+    if errors.is_empty() { Ok(Tables { tables, left_out, changes_odds }) } else { Err(errors) }
 }
 
 /// Formats a cell reference such as `C5`.
@@ -266,6 +271,7 @@ struct Reader<'a> {
     reading: &'a Reading,
     chances: Chances,
     left_out: Vec<String>,
+    changes_odds: bool,
     mark: Mark,
     errors: Vec<Question>,
 }
@@ -284,6 +290,11 @@ impl<'a> Reader<'a> {
     fn reject(&mut self, row: &Row, column: Column, message: String, hint: impl Into<String>) {
         let place = self.location(row, column);
         self.errors.push(Question { place, message, choice: hint.into() });
+    }
+
+    fn omit(&mut self, text: String, effect: Effect) {
+        self.changes_odds |= effect == Effect::Odds;
+        self.left_out.push(format!("{text} (effect: {})", effect.word()));
     }
 
     /// Returns the column with the weights or chances.
@@ -324,6 +335,23 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Whether a row without a label has a number that is too small to be the sum of the last table `above` it.
+    fn lacks_item(&self, row: &'a Row, above: &[(String, &'a Row)]) -> bool {
+        let number = |row| {
+            let cell = self.cell(row, self.odds_column())?;
+            let number = Number::parse(&cell.text.to_lowercase(), self.mark_of(cell))?;
+            Some(number.probability(1)?.approximate())
+        };
+        let labels = [Column::Item, Column::Entry, Column::Table];
+        let sum = || {
+            let last = above.chunk_by(|a, b| a.0 == b.0).next_back().unwrap_or_default();
+            last.iter().filter_map(|(_, row)| number(row)).sum::<f64>()
+        };
+        // Displayed percentages are rounded.
+        !labels.iter().filter_map(|column| self.cell(row, *column)).any(|cell| is_total(&cell.text))
+            && number(row).is_some_and(|number| number < 0.98 * sum())
+    }
+
     /// Returns the entry rows with their table names. A row without a table name inherits the previous name.
     fn rows(&mut self) -> Vec<(String, &'a Row)> {
         let columns = [Column::Item, Column::Entry, Column::Rolls, self.odds_column()];
@@ -334,7 +362,12 @@ impl<'a> Reader<'a> {
         for (at, (row, is_entry)) in all.into_iter().enumerate().take(last + 1) {
             if is_entry && !rows.is_empty() && self.is_sum(row, at == last) {
                 let location = self.location(row, self.odds_column());
-                self.left_out.push(format!("{location}: the sum of the rows above"));
+                match self.lacks_item(row, &rows) {
+                    true => {
+                        self.omit(format!("{location}: a number without an item"), Effect::Odds)
+                    }
+                    false => self.left_out.push(format!("{location}: the sum of the rows above")),
+                }
                 continue;
             }
             name = self.cell(row, Column::Table).map_or(name, |cell| cell.text.trim());
@@ -559,11 +592,12 @@ impl Table {
         self.entries.first().map_or("", |entry| &entry.location)
     }
 
-    /// Returns whether converting to integer weights loses decimals.
-    fn is_rounded(&self) -> bool {
-        let Ok((_, unit)) = self.weights(None) else { return false };
+    /// Returns the effect of converting to integer weights, if that loses decimals.
+    fn effect_of_rounding(&self) -> Option<Effect> {
+        let (weights, unit) = self.weights(None).ok()?;
         let is_cut = |entry: &Entry| matches!(entry.odds, Odds::Weighted(part) if part.scale() > unit.ilog10());
-        self.entries.iter().any(is_cut)
+        let cut = self.entries.iter().zip(weights).filter(|(entry, _)| is_cut(entry));
+        cut.map(|(_, weight)| Effect::of_rounding(weight as f64)).max()
     }
 
     /// Returns the integer weights (0 for unweighted entries) and the weight that corresponds to 1.

@@ -204,10 +204,8 @@ impl Reader<'_> {
         let (id, has_remainder) = (is_id.then(|| raw_name.clone()), remainder.is_some());
         let table =
             Table { name, raw_name, id, entries, is_probability, denominator, unit, has_remainder };
-        if table.is_rounded() {
-            self.left_out.push(format!(
-                "{location}: the last decimals of this table's numbers (effect: odds)"
-            ));
+        if let Some(effect) = table.effect_of_rounding() {
+            self.omit(format!("{location}: the last decimals of this table's numbers"), effect);
         }
         Ok(table)
     }
@@ -226,8 +224,8 @@ impl Reader<'_> {
         };
         let Some((chance, is_rounded)) = share.chance() else { return Ok(Odds::Never) };
         if is_rounded {
-            self.left_out
-                .push(format!("{location}: the chance beyond nine decimal places (effect: odds)"));
+            let text = format!("{location}: the chance beyond nine decimal places");
+            self.omit(text, share.effect_of_rounding());
         }
         Ok(Odds::Independent(chance))
     }

@@ -505,12 +505,23 @@ fn tables_are_matched_by_id() {
 
 #[test]
 fn unread_columns_and_rounding_are_reported_with_their_effect() {
-    let text = "Item|Weight|Zone\na|0.333333333333|x|3\nb|1|y";
-    let left_out = read_tables(text, &reading()).left_out;
-    let expected =
-        ["C1: the column `Zone`", "D2: a column without a heading", "B2: the last decimals"];
-    assert_eq!(left_out.len(), expected.len());
-    for (line, part) in left_out.iter().zip(expected) {
-        assert!(line.contains(part) && line.contains("(effect: odds"), "{line}");
+    for (text, part, changes_odds) in [
+        ("Item|Weight|Zone\na|1|x\nb|1|y", "C1: the column `Zone`", true),
+        ("Item|Weight\na|1|3\nb|1", "C2: a column without a heading", true),
+        ("Item|Weight\na|1.4\nb|4000000000", "B2: the last decimals", true),
+        ("Item|Chance\na|chance 0.0000000014", "B2: the chance beyond nine", true),
+        ("Item|Weight\na|90\nb|9\n|1", "B4: a number without an item", true),
+        ("Item|Weight\na|90\nb|9\n|99", "B4: the sum", false),
+        ("Item|Weight|Zone\na|1|\nb|1|", "C1: the column `Zone`", false),
+        ("Item|Weight|Rarity\na|1|x\nb|1|y", "C1: the column `Rarity`", false),
+        ("Item|Weight|Chance\na|1|50%\nb|1|50%", "C1: the column `Chance`", false),
+        ("Item|Weight\na|1\n||ask Ada", "C3: a column without a heading", false),
+        ("Item|Weight\na|0.333333333333\nb|1", "B2: the last decimals", false),
+        ("Item|Chance\na|chance 0.333333333333", "B2: the chance beyond nine", false),
+    ] {
+        let found = read_tables(text, &reading());
+        let [line] = &found.left_out[..] else { panic!("{text}: {:?}", found.left_out) };
+        assert!(line.contains(part) && line.contains("(effect: odds") == changes_odds, "{line}");
+        assert_eq!(found.changes_odds, changes_odds, "{text}");
     }
 }

@@ -198,3 +198,40 @@ fn a_second_import_replaces_its_tables_or_fails() {
         again("/srv/db/x.yaml").unwrap_err().to_string().contains("already has a loot table `x`")
     );
 }
+
+#[test]
+fn an_omission_changes_the_odds_only_where_it_is_part_of_the_loot() {
+    let mapping = "map:
+  - {path: loot.*.old, ignore: retired}
+  - {path: loot.*.*, weight: '{1}.{2}'}
+  - {path: records.*.weight, weight: 'records.{1}'}
+  - {path: boss.drops, drops: boss, item: item, weight: weight}
+  - {path: set.*, param: '{1}', type: int}
+";
+    for (text, expected) in [
+        ("loot: {a: {gold: 9_900, crown: 100}}", "odds /loot/a/gold"),
+        ("loot: {a: {gold: {n: 9900}}, b: {crown: 1}}", "odds /loot/a/gold/n"),
+        ("loot: {a: {old: 5, crown: 1}}", "odds /loot/a/old"),
+        ("loot: {a: {gold: 5}, a: {crown: 1}}", "odds /loot/a"),
+        ("loot: {a: {gold: 0, crown: 1}}", "nothing /loot/a/gold"),
+        ("loot: {a: {gold: 1}}\nport: 80", "nothing /port"),
+        ("records: {a: {weight: 1}, b: {count: 2}}", "odds /records/b/count"),
+        ("records: {a: {weight: 1, note: rare}}", "nothing /records/a/note"),
+        ("boss: {rolls: 2, drops: [{item: a, weight: 1}]}", "odds /boss/rolls"),
+        ("boss: {hp: 2, drops: [{item: a, weight: 1}]}", "nothing /boss/hp"),
+        ("boss: {drops: [{item: a, weight: 1, night: true}]}", "odds /boss/drops/0/night"),
+        ("set: {slots: 1_000}", "nothing /set/slots"),
+        ("set: {drop_rate: 1_000}", "odds /set/drop_rate"),
+    ] {
+        let mut found = omissions(&import_mapped("x.yaml", text, mapping).unwrap());
+        found.retain(|line| !line.contains(" /map/"));
+        assert_eq!(found, [expected], "{text}");
+    }
+}
+
+#[test]
+fn a_data_column_that_would_be_misread_stays_text() {
+    let text = "shop: [{id: a, off: 5}, {id: b, off: 25%}, {id: c, off: 30}]";
+    let imported = import_mapped("x.yaml", text, "map: [{path: shop, data: shop}]").unwrap();
+    assert!(imported.files.iter().any(|file| file.text.contains("\"off\" { type = text }")));
+}

@@ -136,12 +136,31 @@ fn omissions_have_position_and_effect() {
     assert_eq!(
         omitted,
         [
-            "fishing.json:4:63 /pools/0/entries/0/quality odds",
-            "fishing.json:5:62 /pools/0/entries/1/quality odds",
-            "ghoul.json:6:7 /pools/0/entries/0/functions/1 odds",
+            "fishing.json:4:63 /pools/0/entries/0/quality bonus",
+            "fishing.json:5:62 /pools/0/entries/1/quality bonus",
+            "ghoul.json:6:7 /pools/0/entries/0/functions/1 bonus",
             "crypt.json:19:22 /random_sequence nothing",
         ]
     );
+}
+
+#[test]
+fn only_omissions_that_apply_to_every_player_change_the_odds() {
+    for (pool, entry, changes_odds) in [
+        (r#""name": "main", "__comment": ["a"], "bonus_rolls": 1"#, r#""quality": 2"#, false),
+        (r#""bonus_rolls": 0"#, r#""weight": 0"#, false),
+        (r#""bonus_rolls": 0"#, r#""functions": [{"function": "explosion_decay"}]"#, false),
+        (r#""later": 1"#, r#""weight": 1"#, true),
+        (r#""bonus_rolls": 0"#, r#""weight": 1.5"#, true),
+        (r#""bonus_rolls": 0"#, r#""functions": [{"function": "reference", "name": "a"}]"#, true),
+        (r#""bonus_rolls": 0"#, r#""functions": [{"function": "set_item", "item": "y"}]"#, true),
+    ] {
+        let entries = format!(r#"[{{"type": "item", "name": "x", {entry}}}, {{"type": "empty"}}]"#);
+        let text = format!(r#"{{"pools": [{{"rolls": 1, {pool}, "entries": {entries}}}]}}"#);
+        let imported = single(&text);
+        assert!(!omitted(&imported).is_empty(), "{text}");
+        assert_eq!(imported.report.changes_odds(), changes_odds, "{text}");
+    }
 }
 
 fn single(text: &str) -> Imported {

@@ -2,6 +2,7 @@
 
 use super::{CONDITION, Converter, expand, number, quoted};
 use crate::data::number::Exact;
+use crate::import::Effect;
 use crate::import::document::{Node, Value};
 use crate::import::values::mapping::Ty;
 
@@ -20,7 +21,9 @@ impl<'a> Converter<'a> {
             leaves.push(name);
         }
         let preferred = expand(template, captures, Some(node));
-        let Some(name) = self.allocate_name(CONDITION, &preferred, node) else { return };
+        let Some(name) = self.allocate_name(CONDITION, &preferred, node, Effect::Odds) else {
+            return;
+        };
         self.emit(CONDITION, format!("condition \"{name}\" {{ when = {when} }}\n\n"));
         for leaf in leaves {
             let to = format!("condition {name}: {when}").chars().take(200).collect::<String>();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Converter, DATA};
+use super::{Converter, DATA, effect_of_losing};
 use crate::import::document::{Node, Value, quoted};
 use crate::import::{declaration, records};
 use crate::lang::{Source, scan_blocks};
@@ -28,11 +28,15 @@ impl<'a> Converter<'a> {
         let headings = self.declare(&name, &rows, list.is_map());
         let to = format!("data_table {name}");
         for (heading, cell) in rows.iter().flat_map(|(_, row)| row) {
-            match &headings {
-                Ok(headings) if headings.contains(heading) => self.marks.imported_leaves(cell, &to),
-                Ok(_) => self.omit(cell, format!("it fits no column of {to}"), HINT),
-                Err(reason) => self.omit(cell, format!("{to} is left out: {reason}"), HINT),
-            }
+            let reason = match &headings {
+                Ok(headings) if headings.contains(heading) => {
+                    self.marks.imported_leaves(cell, &to);
+                    continue;
+                }
+                Ok(_) => format!("it fits no column of {to}"),
+                Err(reason) => format!("{to} is left out: {reason}"),
+            };
+            self.marks.omitted(cell, effect_of_losing(heading), reason, HINT);
         }
     }
 

@@ -38,6 +38,11 @@ struct Group<'a> {
 impl<'a> Converter<'a> {
     /// Reads a list of records, a map from item to record, or a single record.
     pub(super) fn drop_list(&mut self, list: &'a Node, spec: &DropFields, captures: &[String]) {
+        self.marks.defines_loot(list);
+        let beside = self.parents.last().map_or(&[][..], |parent| parent.entries());
+        for (_, node) in beside.iter().filter(|(key, _)| fields::modifies_list(key)) {
+            self.marks.defines_loot(node);
+        }
         let is_single = spec.item.as_ref().is_some_and(|item| field(list, item).is_some());
         let records = if is_single { vec![(String::new(), list)] } else { list.children() };
         let mut groups: BTreeMap<String, Group<'a>> = BTreeMap::new();

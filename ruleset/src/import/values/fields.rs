@@ -57,13 +57,15 @@ pub(super) fn role(key: &str) -> Option<Role> {
     }
 }
 
+/// Whether a key is that of a weight or a chance.
+pub(super) fn names_odds(key: &str) -> bool {
+    matches!(role(key), Some(Role::Weight | Role::Chance))
+}
+
 /// Whether a map has a weight or a chance.
 pub(super) fn has_odds(record: &Node) -> bool {
     record.entries().iter().any(|(key, value)| {
-        value.scalar().is_some_and(|text| {
-            matches!(role(key), Some(Role::Weight | Role::Chance))
-                || parse_with_unit(text).is_some()
-        })
+        value.scalar().is_some_and(|text| names_odds(key) || parse_with_unit(text).is_some())
     })
 }
 

@@ -142,7 +142,7 @@ impl<'a> Converter<'a> {
             mapping,
             existing,
             rejected,
-            marks: Marks::of(document),
+            marks: Marks::of_mixed(document),
             names: BTreeMap::from(names),
             declarations: Vec::new(),
             weights: Vec::new(),
@@ -191,17 +191,33 @@ impl<'a> Converter<'a> {
         self.each_child(node, keys, |converter, _, child, keys| converter.node(child, keys));
     }
 
-    /// Returns `Effect::Odds` if the ignored value is a drop, or a drop's item, odds or count.
+    /// Whether a `weight` line has this path, even if it does not apply.
+    fn is_weight_path(&self, keys: &[String]) -> bool {
+        let mut lines = self.mapping.lines.iter();
+        lines.any(|line| {
+            matches!(line.action, Action::Weight { .. }) && line.path.captures(keys).is_some()
+        })
+    }
+
+    /// Returns `Effect::Odds` if the ignored value is a weight, a drop, or a drop's item, odds or count.
     fn effect_of_ignoring(&self, node: &Node, keys: &[String]) -> Effect {
         let is_part = keys.last().is_some_and(|key| fields::role(key).is_some())
             && self.parents.iter().rev().take(2).any(|parent| fields::is_drop(parent));
-        if is_part || fields::contains_drop(node) { Effect::Odds } else { Effect::Nothing }
+        let is_weight = number_of(node).is_some() && self.is_weight_path(keys);
+        match is_part || is_weight || fields::contains_drop(node) {
+            true => Effect::Odds,
+            false => Effect::Nothing,
+        }
     }
 
     fn node(&mut self, node: &'a Node, keys: &mut Vec<String>) {
         let Some((line, captures)) = self.matching_line(node, keys) else {
+            if node.is_container() && (fields::is_drop(node) || self.is_weight_path(keys)) {
+                self.marks.defines_loot(node);
+            }
             return self.children(node, keys);
         };
+        let key = keys.last().map_or("", String::as_str);
         self.matched_lines.insert(line.index);
         match &line.action {
             Action::Ignore { note, effect } => {
@@ -215,31 +231,43 @@ impl<'a> Converter<'a> {
                 self.children(node, keys);
             }
             Action::Data { name } => self.data(node, &expand(name, &captures, None), keys),
-            Action::Param { .. } => self.param(node, &line.action, &captures),
+            Action::Param { .. } => {
+                self.param(node, &line.action, &captures, effect_of_losing(key))
+            }
             Action::Condition { name } => self.condition(node, name, &captures),
             Action::Weight { table, entry } => {
+                // The table is around the weight, or around the record that has it as a field.
+                let depth = if fields::names_odds(key) { 2 } else { 1 };
+                let around = self.parents.iter().rev().take(depth);
+                around.for_each(|parent| self.marks.defines_loot(parent));
                 self.weight(node, expand(table, &captures, None), expand(entry, &captures, None));
             }
         }
     }
 
-    /// Allocates a unique name based on `preferred`, or reports `node` as omitted. Names are stable across
-    /// attempts.
+    /// Allocates a unique name based on `preferred`, or reports `node` as omitted with `effect`. Names are stable
+    /// across attempts.
     fn allocate_name(
         &mut self,
         kind: &'static str,
         preferred: &str,
         node: &'a Node,
+        effect: Effect,
     ) -> Option<String> {
         if is_placeholder(preferred) || (kind == CONDITION && preferred.contains('{')) {
             let reason = "the name contains an unexpanded placeholder";
-            self.omit(node, reason, "run your template tool before importing");
+            self.marks.omitted(node, effect, reason, "run your template tool before importing");
             return None;
         }
         let name = self.names.entry(kind).or_default().fresh(preferred);
         if let Some(error) = self.rejected.get(&(kind, name.clone())) {
             let reason = format!("{kind} {name} does not compile: {error}");
-            self.omit(node, reason, "change the value, or its line in the mapping");
+            self.marks.omitted(
+                node,
+                effect,
+                reason,
+                "change the value, or its line in the mapping",
+            );
             return None;
         }
         let limit = match kind {
@@ -248,7 +276,7 @@ impl<'a> Converter<'a> {
         };
         if self.counts.get(kind).is_some_and(|count| *count >= limit) {
             let reason = format!("a rule set has at most {limit} `{kind}` blocks");
-            self.omit(node, reason, "split the document across several rule sets");
+            self.marks.omitted(node, effect, reason, "split the document across several rule sets");
             return None;
         }
         Some(name)
@@ -272,7 +300,7 @@ impl<'a> Converter<'a> {
         *self.counts.entry(kind).or_default() += 1;
     }
 
-    fn param(&mut self, node: &'a Node, action: &Action, captures: &[String]) {
+    fn param(&mut self, node: &'a Node, action: &Action, captures: &[String], effect: Effect) {
         let Action::Param { name, ty, is_list, range, duration_range, unit, doc } = action else {
             return;
         };
@@ -289,11 +317,16 @@ impl<'a> Converter<'a> {
         let literal = match literal {
             Ok(literal) => literal,
             Err(reason) => {
-                return self.omit(node, reason, "fix the value, or its line in the mapping");
+                return self.marks.omitted(
+                    node,
+                    effect,
+                    reason,
+                    "fix the value, or its line in the mapping",
+                );
             }
         };
         let preferred = expand(name, captures, None);
-        let Some(name) = self.allocate_name(PARAM, &preferred, node) else { return };
+        let Some(name) = self.allocate_name(PARAM, &preferred, node, effect) else { return };
         let mut text =
             format!("param \"{name}\" {{\n  type = {type_name}\n  default = {literal}\n");
         if let Some((low, high)) = range {
@@ -315,6 +348,10 @@ impl<'a> Converter<'a> {
 
     fn weight(&mut self, node: &'a Node, table: String, item: String) {
         let exact = number_of(node).and_then(|text| Exact::parse(text).ok());
+        if exact == Some(Exact::of(0, 0)) {
+            let reason = "an entry of weight 0 never drops";
+            return self.marks.omitted(node, Effect::Nothing, reason, "nothing");
+        }
         let Some(exact) = exact.filter(|exact| exact.units(exact.scale()).is_some_and(|n| n > 0))
         else {
             let excerpt: String = node.canonical().chars().take(40).collect();
@@ -454,6 +491,11 @@ impl<'a> Converter<'a> {
         report.sort();
         Imported { files, report }
     }
+}
+
+/// Returns the effect of omitting a parameter or a cell, which no generated loot table reads.
+fn effect_of_losing(key: &str) -> Effect {
+    if fields::names_odds(key) { Effect::Odds } else { Effect::Nothing }
 }
 
 /// Expands a template: `{1}`, `{2}` … are wildcard captures, and `{key}` is a string field of `record`.

@@ -135,8 +135,11 @@ struct Destination {
     #[arg(long, value_name = "NAME@VERSION")]
     context: Option<String>,
     /// Write nothing and exit with 3 if anything is left out
-    #[arg(long)]
+    #[arg(long, conflicts_with = "allow_changed_odds")]
     strict: bool,
+    /// Import even if what is left out changes the odds
+    #[arg(long)]
+    allow_changed_odds: bool,
     /// Overwrite existing files
     #[arg(long)]
     force: bool,
@@ -175,7 +178,8 @@ struct Suggested<'a> {
     mapping: &'a str,
 }
 
-/// Runs `cairn import`. Returns exit code 3 if nothing was imported, or if `--strict` finds omissions.
+/// Runs `cairn import`. Returns exit code 3 if nothing was imported, if omissions change the odds, or if
+/// `--strict` finds any.
 ///
 /// # Errors
 /// Exit code 3 for invalid documents, 2 for paths without documents, 7 for existing output files. Nothing is
@@ -235,8 +239,10 @@ fn finish(
 ) -> Result<Exit, Failure> {
     let report = &imported.report;
     let generated = declaration_counts(imported);
-    let rejected =
-        generated.is_empty() || (dest.strict && report.with(Fate::LeftOut).next().is_some());
+    let changes_odds = report.changes_odds() && !dest.allow_changed_odds && !dest.strict;
+    let rejected = generated.is_empty()
+        || changes_odds
+        || (dest.strict && report.with(Fate::LeftOut).next().is_some());
     let out = dest.out.as_deref().filter(|_| !rejected);
     if let Some(out) = out {
         let superseded = import::superseded(found, &imported.files);
@@ -265,10 +271,27 @@ fn finish(
                     failure.hint("nothing was written; `cairn import --help` lists the formats")
                 );
             }
-            summary(report, &generated, dest, rejected);
+            summary(report, &generated);
+            if rejected && dest.strict {
+                output::note("  hint: --strict writes nothing while something is left out");
+            } else if !rejected && dest.out.is_none() {
+                output::note("  hint: --out FOLDER writes the rules");
+            }
         }
     }
+    if changes_odds && !generated.is_empty() {
+        return Ok(refuse_changed_odds());
+    }
     Ok(if rejected { Exit::Findings } else { Exit::Ok })
+}
+
+/// Explains on stderr why nothing was written, so that stdout keeps its one JSON report.
+fn refuse_changed_odds() -> Exit {
+    output::note(
+        "error: the omissions with the effect `odds` change what drops; nothing was written",
+    );
+    output::note("  hint: correct the input, or pass --allow-changed-odds to import without them");
+    Exit::Findings
 }
 
 /// Lists items on stderr: omitted, then adapted, then unchanged.
@@ -329,7 +352,7 @@ fn declaration_counts(Imported { files, report }: &Imported) -> String {
     generated.join(", ")
 }
 
-fn summary(report: &Report, generated: &str, dest: &Destination, rejected: bool) {
+fn summary(report: &Report, generated: &str) {
     let count = |fate| report.with(fate).count();
     if !report.missing.is_empty() {
         let count = plural(report.missing.len(), "table");
@@ -341,11 +364,6 @@ fn summary(report: &Report, generated: &str, dest: &Destination, rejected: bool)
         count(Fate::Adapted),
         count(Fate::LeftOut)
     ));
-    if rejected {
-        output::note("  hint: --strict writes nothing while something is left out");
-    } else if dest.out.is_none() {
-        output::note("  hint: --out FOLDER writes the rules");
-    }
 }
 
 fn import_failure(error: &ImportError) -> Failure {

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::path::Path;
 
 use cairn_ruleset::data::{CellKind, Grid, GridRow, Layout, Problem};
-use cairn_ruleset::import::sheet::{Cell, Kind, Reading, Row, Sheet, score};
+use cairn_ruleset::import::sheet::{Cell, Kind, Reading, Row, Sheet, Tables, score};
 use cairn_sources::table;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -18,8 +18,8 @@ const CELL_COUNT_MAX: usize = 4_000_000;
 /// A sheet and its title, which is empty for a text file.
 pub(super) type TitledSheet = (String, Sheet);
 
-/// Reads the sheet `title`, or all visible sheets, and returns notes on skipped content. The expected columns
-/// in `reading` are used to detect the separator.
+/// Reads the sheet `title`, or all visible sheets. The [`Tables`] have only the skipped content so far. The
+/// expected columns in `reading` are used to detect the separator.
 ///
 /// # Errors
 /// Exit code 2 for an unreadable file, 3 for a corrupt file or one that is not a spreadsheet.
@@ -28,7 +28,7 @@ pub(super) fn read(
     title: Option<&str>,
     encoding: Option<&'static Encoding>,
     reading: &Reading,
-) -> Result<(Vec<TitledSheet>, Vec<String>), Failure> {
+) -> Result<(Vec<TitledSheet>, Tables), Failure> {
     let unreadable = |error: std::io::Error| {
         Failure::usage(format!("cannot read {}: {error}", path.display())).hint("check the path")
     };
@@ -45,13 +45,16 @@ pub(super) fn read(
             Failure::new(Exit::Findings, format!("{}: {}", path.display(), problem.message));
         failure.hint(problem.help.unwrap_or_else(|| "save only the loot sheet, as CSV".to_owned()))
     };
-    let mut omitted = Vec::new();
+    let mut omitted = Tables::default();
     let grids = if table::is_workbook(&bytes) {
         let (grids, skipped) =
             table::workbook_and_skipped(&name, &bytes, title).map_err(invalid)?;
-        omitted.extend(skipped.iter().filter(|_| title.is_none()).map(|hidden| {
-            format!("{name}: the hidden sheet {hidden:?} (effect: odds, if it holds loot; --sheet reads it)")
-        }));
+        omitted.left_out.extend(
+            skipped
+                .iter()
+                .filter(|_| title.is_none())
+                .map(|hidden| format!("{name}: the hidden sheet {hidden:?}; --sheet reads it")),
+        );
         grids
     } else if title.is_some() {
         return Err(Failure::usage(format!("{name} is not a workbook")).hint("omit --sheet"));
@@ -74,11 +77,17 @@ pub(super) fn read(
         _ => (String::new(), sheet(grid, &name)),
     };
     let sheets: Vec<TitledSheet> = grids.iter().map(titled).collect();
-    for (grid, (_, Sheet { name, .. })) in grids.iter().zip(&sheets) {
+    for (grid, (_, sheet)) in grids.iter().zip(&sheets) {
         let row = grid.rows().find(|row| row.cells().any(|cell| cell.kind == CellKind::Formula));
-        omitted.extend(row.map(|GridRow { number, .. }| {
-            format!("{name}: formulas without a saved result, first in row {number} (effect: odds)")
-        }));
+        if let Some(GridRow { number, .. }) = row {
+            let has_loot = score(sheet, reading) > 0;
+            omitted.changes_odds |= has_loot;
+            omitted.left_out.push(format!(
+                "{}: formulas without a saved result, first in row {number} (effect: {})",
+                sheet.name,
+                if has_loot { "odds" } else { "nothing" }
+            ));
+        }
     }
     Ok((sheets, omitted))
 }

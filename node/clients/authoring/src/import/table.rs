@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use cairn_cli::output::{self, Format};
 use cairn_ruleset::import::Target;
-use cairn_ruleset::import::sheet::{self, Chances, Change, Column, Mark, Question, Reading, Rest};
+use cairn_ruleset::import::sheet::{
+    self, Chances, Change, Column, Mark, Question, Reading, Rest, Tables,
+};
 use cairn_ruleset::lang::Source;
 use cairn_sources::SourcesError;
 use cairn_types::exit::Exit;
@@ -17,7 +19,7 @@ use encoding_rs::Encoding;
 use serde::Serialize;
 
 use super::sheet::{TitledSheet, read};
-use super::write;
+use super::{refuse_changed_odds, write};
 use crate::{compile, local};
 
 pub(super) const EXAMPLES: &str = "Examples:
@@ -85,6 +87,9 @@ pub(super) struct Args {
     /// Encoding of a non-Unicode text file, such as windows-1252, shift_jis or gbk
     #[arg(long, value_name = "NAME", value_parser = encoding)]
     encoding: Option<&'static Encoding>,
+    /// Import even if what is left out changes the odds
+    #[arg(long)]
+    allow_changed_odds: bool,
     /// Name of the rule set, if the directory has none
     #[arg(long, value_name = "NAME", default_value = "imported")]
     ruleset: String,
@@ -139,8 +144,8 @@ impl From<Change> for Line {
     }
 }
 
-/// Exit code 3 for an ambiguous sheet or for compile errors in the existing or merged rules, 2 for unreadable
-/// input. Nothing is written on error.
+/// Exit code 3 for an ambiguous sheet, omissions that change the odds, or compile errors in the existing or merged
+/// rules; 2 for unreadable input. Nothing is written on error.
 pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let mut reading = Reading {
         columns: args.column.clone(),
@@ -158,7 +163,8 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let stem = args.file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     let mut chances = Chances::default();
     (chances.per, chances.is_independent) = (args.per, args.independent);
-    let (sheets, mut left_out) = read(&args.file, args.sheet.as_deref(), args.encoding, &reading)?;
+    let (sheets, Tables { mut left_out, mut changes_odds, .. }) =
+        read(&args.file, args.sheet.as_deref(), args.encoding, &reading)?;
     let with_loot = sheets.iter().filter(|(_, sheet)| sheet::score(sheet, &reading) > 0).count();
     if with_loot == 0 {
         left_out.iter().for_each(|text| output::note(&format!("left out: {text}")));
@@ -171,11 +177,12 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         match sheet::tables_with(sheet, &reading, chances) {
             Ok(found) if found.tables.is_empty() => {
                 left_out
-                    .push(format!("{}: no row names an item and its weight or chance (effect: odds, if it holds loot)", sheet.name));
+                    .push(format!("{}: no row names an item and its weight or chance", sheet.name));
             }
             Ok(found) => {
                 tables.extend(found.tables);
                 left_out.extend(found.left_out);
+                changes_odds |= found.changes_odds;
             }
             Err(questions) => ambiguities.extend(questions),
         }
@@ -208,7 +215,9 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if compiled.program.is_none() {
         return Err(local::invalid_rules(path, &compiled));
     }
-    if let Some(out) = &args.out {
+    let is_refused = changes_odds && !args.allow_changed_odds;
+    let written = args.out.is_some() && !is_refused;
+    if let Some(out) = args.out.as_ref().filter(|_| written) {
         // Overwriting is safe: replaced files were merged, and new files have unique names.
         write::files(out, &merged.files, !existing.is_empty())?;
     }
@@ -217,7 +226,6 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         None => file.to_owned(),
     };
     let files: Vec<String> = merged.files.iter().map(|file| name(&file.name)).collect();
-    let written = args.out.is_some();
     let tables: Vec<Line> = merged.changes.into_iter().map(Line::from).collect();
     match format {
         Format::Json => output::json(&Document { files, written, tables, left_out })?,
@@ -226,12 +234,12 @@ pub(super) fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             tables.iter().for_each(|line| output::note(&show(line)));
             if written {
                 files.iter().for_each(|file| output::line(file));
-            } else {
+            } else if !is_refused {
                 output::note("  hint: --out FOLDER writes the rules");
             }
         }
     }
-    Ok(Exit::Ok)
+    Ok(if is_refused { refuse_changed_odds() } else { Exit::Ok })
 }
 
 /// Reads the rule files in `out`, if there are any.
