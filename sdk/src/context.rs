@@ -52,6 +52,8 @@ pub struct Context {
     pub(crate) is_tolerant: bool,
     /// See [`Context::restrict`].
     pub(crate) only_rule: Option<(u16, u16)>,
+    /// Whether the loaded bytes supply a counter that the version lacks.
+    pub(crate) is_ahead: bool,
     /// `None` until the game sets the time.
     now_ms: Option<i64>,
     /// The cached timer states from the last schedule lookup.
@@ -116,6 +118,7 @@ impl Context {
             all_counters,
             is_tolerant: false,
             only_rule: None,
+            is_ahead: false,
             now_ms: None,
             windows: None,
             shape: 0,
@@ -183,10 +186,11 @@ impl Context {
             }));
         }
         self.put(NOW_AT as usize, now_ms.to_le_bytes());
-        self.now_ms = Some(now_ms);
+        // Without a time, the timers' slots are empty, whatever is cached.
+        let had_time = self.now_ms.replace(now_ms).is_some();
         self.omitted.set(Input::Time, false);
         if !self.overridden.is_empty()
-            && !self.windows.as_ref().is_some_and(|cached| cached.hold(now_ms))
+            && !(had_time && self.windows.as_ref().is_some_and(|cached| cached.hold(now_ms)))
         {
             self.follow_schedules();
         }
@@ -249,6 +253,16 @@ impl Context {
     /// `Unknown` or `OutOfRange`.
     pub fn set_named(&mut self, name: &str, value: i64) -> Result<&mut Context> {
         let (index, _) = self.field(name).map_err(|error| self.record_error(error))?;
+        self.set(index, value)
+    }
+
+    /// Like [`Context::set_named`], but refuses a decimal field, for C# and Java.
+    #[doc(hidden)]
+    pub fn set_whole(&mut self, name: &str, value: i64) -> Result<&mut Context> {
+        let (index, slot) = self.field(name).map_err(|error| self.record_error(error))?;
+        if slot.ty == Type::Decimal {
+            return Err(self.reject_field(index, Error::Decimal { name: name.to_owned(), value }));
+        }
         self.set(index, value)
     }
 
@@ -391,13 +405,13 @@ impl Context {
             }
             if let Some(moves) = self.moves.clone() {
                 self.load_moved(view, counters, &moves)?;
-                self.adopt(stated, Some(&moves));
+                self.adopt(stated, counters, Some(&moves));
                 return Ok(());
             }
         }
         self.load_slots(view, counters)?;
         self.load_timers(view, fields + counters, timers)?;
-        self.adopt(stated, None);
+        self.adopt(stated, counters, None);
         Ok(())
     }
 

@@ -86,6 +86,7 @@ impl Evaluation {
             }
         }
         if let Some(recorder) = recorder {
+            recorder.note_evaluation(context);
             let inputs = (given, context.timer_overrides(), context.omitted());
             recorder.record_evaluation(context.on(), inputs, run.fired());
         }

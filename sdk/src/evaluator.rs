@@ -204,6 +204,10 @@ impl Evaluator {
         self.state.recorder = recorder;
     }
 
+    pub(crate) fn recorder(&self) -> Option<&Recorder> {
+        self.state.recorder.as_ref()
+    }
+
     /// Reports whether the evaluator runs machine code or interprets, and why.
     #[must_use]
     pub fn backend(&self) -> &Backend {
@@ -409,6 +413,7 @@ impl Evaluator {
             Source::Own(instances) => fill(instances)?,
             Source::Shared { share, .. } => share.lend(version, fill)?,
         }
+        state.recorder.iter().for_each(|recorder| recorder.note_roll(table, context));
         Ok(LootRequest {
             table,
             count,

@@ -5,6 +5,7 @@ use cairn_bundle::ir::Type;
 use cairn_bundle::typed_name::TypedName;
 use cairn_bundle::value::Names as _;
 
+use crate::meter::Item;
 use crate::report::Read;
 use crate::{Error, Resolved, Result, Version};
 
@@ -47,7 +48,7 @@ impl Version {
     ) -> Result<Option<(u16, Resolved<'_, i64>)>> {
         let (typed, image) = (TypedName::parse(name), self.image());
         let Some(param) = image.param_index(typed.name()).and_then(|at| image.param(at)) else {
-            return Ok(self.counted_param(typed.name(), None));
+            return Ok(self.counted_param(typed.name(), None, |(index, _)| Item::Param(index)));
         };
         let Some(found) = self.param_raw_for(param.index, player, now_ms) else { return Ok(None) };
         let raw = found.value;
@@ -59,7 +60,7 @@ impl Version {
             true => Ok(Some((param.index, found))),
             false => Err(self.layout_error(format!("the type of the parameter `{}`", param.name))),
         };
-        self.counted(Read::Param, index)
+        self.looked_up(Read::Param, index, |_| Item::Param(param.index))
     }
 
     #[cold]

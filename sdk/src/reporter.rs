@@ -10,7 +10,7 @@ use cairn_merkle::Digest;
 
 use crate::Version;
 use crate::fork::{self, Connection};
-use crate::meter::Meter;
+use crate::meter::{Meter, Since};
 use crate::platform::{LocalStream, Reserve};
 use crate::progress::Progress;
 use crate::progress::requests::Requests;
@@ -20,6 +20,8 @@ use crate::report::{
 
 /// The time between two reports.
 pub(crate) const PERIOD: Duration = Duration::from_millis(500);
+/// Every so many reports repeat the names that were read, because the agent forgets them after a minute.
+const NAMES_PERIOD: u32 = 20;
 
 static SDK: OnceLock<&str> = OnceLock::new();
 static RANDOM: LazyLock<RandomState> = LazyLock::new(RandomState::new);
@@ -56,6 +58,8 @@ pub(crate) struct Reporter {
     is_changed: bool,
     /// The meters of the versions that the game may still use.
     meters: Vec<Arc<Meter>>,
+    /// The number of reports on this connection.
+    reports_count: u32,
     link: Option<LocalStream>,
     reserve: Reserve,
     /// Bytes not yet written to the socket. No report is queued until they are.
@@ -109,6 +113,7 @@ impl Reporter {
             loaded: None,
             is_changed: true,
             meters: Vec::new(),
+            reports_count: 0,
             link: None,
             reserve: Reserve::default(),
             unsent: Vec::new(),
@@ -243,10 +248,13 @@ impl Reporter {
     }
 
     fn send_counts(&mut self) {
-        let mut batches: Vec<Batch> = Vec::new();
+        let (mut batches, mut names): (Vec<Batch>, Vec<Batch>) = Default::default();
+        let repeats = self.reports_count.is_multiple_of(NAMES_PERIOD);
+        self.reports_count = self.reports_count.wrapping_add(1);
         self.meters.retain(|meter| {
             let is_used = Arc::strong_count(meter) > 1;
             batches.extend(meter.collect());
+            names.extend(meter.collect_names(if repeats { Since::Start } else { Since::Reported }));
             is_used
         });
         let digest = self.state.game.digest;
@@ -268,7 +276,8 @@ impl Reporter {
             last.counts.push(Count { kind: Count::ACTIVITY, name: String::new(), count });
             batches.push(last);
         }
-        self.send(batches);
+        names.extend(batches);
+        self.send(names);
     }
 
     /// Returns whether the agent is connected and all queued bytes have been written.
@@ -280,7 +289,7 @@ impl Reporter {
         if !self.is_inherited && !self.link.as_ref().is_some_and(is_open) {
             self.lose_link();
             self.link = with_address(&self.dir, |path| self.reserve.connect(path)).ok();
-            self.is_changed = true;
+            (self.is_changed, self.reports_count) = (true, 0);
             self.unsent.clear();
         }
         self.flush();

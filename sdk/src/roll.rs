@@ -55,6 +55,7 @@ impl Version {
         if !missing.is_empty() {
             return Err(self.record_error(None, omitted::roll_error(self, table, missing)));
         }
+        self.meter.iter().for_each(|meter| meter.rolled(table, &omitted));
         let roll = Roll {
             table,
             count,

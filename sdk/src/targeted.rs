@@ -4,6 +4,7 @@ use cairn_bundle::content::{Cell, Param};
 use cairn_bundle::targeting::{Query, Resolved};
 use cairn_bundle::value::Value;
 
+use crate::meter::Item;
 use crate::{Result, Version};
 
 impl Version {
@@ -37,7 +38,7 @@ impl Version {
         player: u64,
         now_ms: i64,
     ) -> Option<Resolved<'_, Cell<'_>>> {
-        let param = self.counted_param(name, self.content().param(name))?;
+        let param = self.counted_param(name, self.content().param(name), Item::Cell)?;
         Some(self.resolve_cell(param, player, now_ms))
     }
 

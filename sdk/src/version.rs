@@ -22,7 +22,7 @@ use cairn_merkle::Digest;
 
 use crate::bundle_file::BundleFile;
 use crate::fork::{self, Section, SectionCell};
-use crate::meter::Meter;
+use crate::meter::{Item, Meter};
 use crate::overdue::Overdue;
 use crate::report::Read as Lookup;
 use crate::tables::Loot;
@@ -295,7 +295,7 @@ impl Version {
     /// Index of a parameter, to be looked up once per version.
     #[must_use]
     pub fn param_index(&self, name: &str) -> Option<u16> {
-        self.counted_param(name, self.image.param_index(name))
+        self.counted_param(name, self.image.param_index(name), Item::Param)
     }
 
     /// A parameter's raw value (a decimal times 10⁶, milliseconds, an index). Costs a bounds check
@@ -313,7 +313,8 @@ impl Version {
     /// The current value of a text or list parameter in this version's scope; `None` if there is no such parameter.
     #[must_use]
     pub fn param_cell(&self, name: &str) -> Option<Cell<'_>> {
-        self.counted_param(name, self.content().param(name)).map(|param| param.at(&self.scope).0)
+        let param = self.counted_param(name, self.content().param(name), Item::Cell)?;
+        Some(param.at(&self.scope).0)
     }
 
     /// A data table by name. Its rows are read in place, without allocating.
@@ -323,7 +324,7 @@ impl Version {
     #[inline]
     pub fn data_table(&self, name: &str) -> Result<Table<'_>> {
         let table = self.content().table(name).ok_or_else(|| self.unknown("data table", name));
-        self.counted(Lookup::Table, table)
+        self.looked_up(Lookup::Table, table, Item::Table)
     }
 
     /// The bytes of a plain file, by a path such as `config/server.yaml`.

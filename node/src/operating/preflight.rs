@@ -9,6 +9,7 @@ use cairn_client::channel;
 use cairn_client::compare::{self, Downloads};
 use cairn_control::admission::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
+use cairn_control::command::uses::Assessment;
 use cairn_control::command::{line, lockout};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
@@ -92,7 +93,7 @@ pub(super) fn check_key_list(
 /// Warns about breaking changes in `target`. Returns the summary to print once the release is recorded.
 ///
 /// # Errors
-/// If `is_guarded`: exit code 3 if `target` breaks triggers that games use, and any comparison failure.
+/// If `is_guarded`: exit code 3 if `target` would make running games fail, and any comparison failure.
 pub(super) async fn check(
     downloads: &Downloads<'_>,
     (current, status): (&Channel, &Status),
@@ -121,13 +122,25 @@ pub(super) async fn check(
             return Ok(None);
         }
     };
-    let breaks = compare::breaking_changes(&old, &new)?;
+    let comparison = compare::breaking_changes(&old, &new)?;
+    let Assessment { failures, warning } = match is_guarded {
+        true => {
+            compare::assess(downloads.client, (current, status), (&baseline, target), &comparison)
+                .await
+                .map_err(|failure| unchecked(target, &baseline, &failure))?
+        }
+        false => Assessment::default(),
+    };
+    let breaks = comparison.breaks;
     let (old, new) = (Version::of(&baseline, old), Version::of(target, new));
     let canaries = download_canaries(downloads, current, target).await;
     let summary = Some(Summary { old, canaries, new, rules_only, format });
-    if let Some(reason) = breaking::refusal(current, target, &breaks, status).filter(|_| is_guarded)
-    {
+    let refusal = breaking::refusal(current, target, (&breaks, &failures), status);
+    if let Some(reason) = refusal.filter(|_| is_guarded) {
         summary::print(summary, timeout).await;
+        for failure in failures.iter().filter(|one| !reason.contains(*one)).take(SHOWN_MAX) {
+            output::note(&format!("also: {}", sanitize(failure)));
+        }
         let hint = format!("nothing was changed; {history} shows the changes; {ALLOW_HINT}");
         return Err(Failure::new(Exit::Findings, reason).hint(hint));
     }
@@ -137,6 +150,7 @@ pub(super) async fn check(
     if let more @ 1.. = breaks.len().saturating_sub(SHOWN_MAX) {
         output::note(&format!("warning: {more} more breaking changes, which {history} lists"));
     }
+    warning.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
     Ok(summary)
 }
 

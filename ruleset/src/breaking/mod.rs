@@ -10,6 +10,7 @@
 
 mod content;
 mod context;
+mod inputs;
 mod item;
 mod outcome;
 mod param;
@@ -21,6 +22,7 @@ mod tests;
 
 use serde::Serialize;
 
+pub use self::inputs::requirements;
 use crate::content::Content;
 use crate::contents::Contents;
 use crate::image::{Image, ImageError};
@@ -79,7 +81,7 @@ impl Finding<AnyKind> {
 }
 
 /// The id and guarantee of every rule that [`compare`] checks, in alphabetical order. Used by help and tests.
-pub const RULES: [(&str, &str); 32] = [
+pub const RULES: [(&str, &str); 33] = [
     ("context-lowered", "the context version does not decrease"),
     ("context-renamed", "the context keeps its name"),
     ("counter-moved", "a counter keeps its index"),
@@ -95,6 +97,7 @@ pub const RULES: [(&str, &str); 32] = [
     ("field-range-narrowed", "a field's range does not shrink"),
     ("field-removed", "a field stays"),
     ("field-type-changed", "a field keeps its type"),
+    ("input-needed", "a trigger or a direct roll needs no further input"),
     ("item-renamed", "a dropped item keeps its name"),
     ("loot-removed", "an outcome that rolled loot still does"),
     ("outcome-removed", "a label that was emitted still is"),
@@ -153,6 +156,7 @@ pub(crate) fn with_content(
 pub fn compare(old: &Contents, new: &Contents) -> Vec<Finding> {
     let mut found = Vec::new();
     context::compare(old, new, &mut found);
+    inputs::compare(old, new, &mut found);
     param::compare(old, new, &mut found);
     outcome::compare(old, new, &mut found);
     item::compare(old, new, &mut found);

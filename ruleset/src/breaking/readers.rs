@@ -42,6 +42,21 @@ impl Finding<AnyKind> {
         })
     }
 
+    /// The [subject](cairn_bundle::inputs::calls) of the reads that fail, if a parameter, table or column is gone.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn removed(&self) -> Option<String> {
+        match self.rule {
+            "param-removed" => Some(format!("param.{}", self.name)),
+            "data-table-removed" => Some(format!("table.{}", self.name)),
+            "column-removed" => {
+                let column = self.what.strip_prefix("the column ")?.strip_suffix(" is gone")?;
+                Some(format!("table.{}.{column}", self.name))
+            }
+            _ => None,
+        }
+    }
+
     pub(super) fn is_about_enum(&self, version: &Contents, ty: Type) -> bool {
         let (AnyKind::Rules(Kind::Enum), Type::Enum(of)) = (self.kind, ty) else { return false };
         version.schema.enums.get(usize::from(of)).is_some_and(|of| of.name == self.name)

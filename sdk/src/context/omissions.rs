@@ -2,6 +2,7 @@
 
 use cairn_bundle::inputs::{Input, InputSet};
 use cairn_bundle::layout::{NOW_AT, PLAYER_AT, SEED_AT};
+use cairn_bundle::limits::COUNTERS_MAX;
 use cairn_bundle::slot_names::Moves;
 
 use super::Context;
@@ -29,6 +30,7 @@ impl Context {
     #[doc(hidden)]
     pub fn restart(&mut self) -> &mut Context {
         (self.now_ms, self.only_rule, self.omitted) = (None, None, HEAD);
+        self.is_ahead = false;
         for at in [SEED_AT, NOW_AT, PLAYER_AT] {
             self.put(at as usize, [0; 8]);
         }
@@ -59,9 +61,17 @@ impl Context {
         self
     }
 
-    /// Adopts the omissions that loaded bytes state. `moves` relates their counters to the version's.
+    /// Adopts the omissions that loaded bytes state. `moves` relates their `counters` to the version's.
     #[inline]
-    pub(super) fn adopt(&mut self, stated: Option<InputSet>, moves: Option<&Moves>) {
+    pub(super) fn adopt(
+        &mut self,
+        stated: Option<InputSet>,
+        counters: usize,
+        moves: Option<&Moves>,
+    ) {
+        let known = moves.map_or(self.counters.len(), |moves| moves.counters.len());
+        self.is_ahead = counters > known
+            && stated.is_some_and(|stated| supplies_unknown(stated, (counters, known), moves));
         let Some(stated) = stated else {
             self.omitted = InputSet::NONE.with(Input::Unstated);
             return;
@@ -76,4 +86,19 @@ impl Context {
             }
         }
     }
+}
+
+/// Returns whether a context with so many `counters`, of which the version has `known`, supplies one of the others.
+#[cold]
+fn supplies_unknown(
+    stated: InputSet,
+    (counters, known): (usize, usize),
+    moves: Option<&Moves>,
+) -> bool {
+    let is_known = |at: usize| match moves {
+        Some(moves) => moves.counters.iter().any(|(given, _)| *given == at),
+        None => at < known,
+    };
+    (0..counters.min(COUNTERS_MAX))
+        .any(|at| !stated.contains(Input::Counter(at as u16)) && !is_known(at))
 }

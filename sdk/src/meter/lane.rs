@@ -15,6 +15,9 @@ use cairn_bundle::limits::SCOPE_NAME_BYTES_MAX;
 use cairn_bundle::scope::Scope;
 use cairn_bundle::targeting::now_ms;
 
+use super::calls::{Calls, Roll};
+use crate::Context;
+
 /// Words in the ring: 32 KiB, or a few hundred inputs of a typical trigger.
 const RING_WORDS: usize = 4_096;
 /// Once the ring holds this many words, each trigger gets one more input until the next collection.
@@ -47,6 +50,7 @@ impl Layout {
 
 pub(super) struct Lane {
     layout: Layout,
+    calls: Calls,
     pub(super) counts: Box<[AtomicU64]>,
     /// By trigger and timer. An input is sampled if the phase of its count is below this.
     thresholds: Box<[AtomicU64]>,
@@ -70,10 +74,16 @@ pub(super) fn counters(count: usize) -> Box<[AtomicU64]> {
 }
 
 impl Lane {
-    pub(super) fn new(layout: Layout, triggers_count: usize, is_sampling: bool) -> Lane {
+    pub(super) fn new(
+        layout: Layout,
+        calls: Calls,
+        triggers_count: usize,
+        is_sampling: bool,
+    ) -> Lane {
         Lane {
             counts: counters(layout.counters_count),
             layout,
+            calls,
             thresholds: (0..triggers_count)
                 .map(|_| AtomicU64::new(u64::from(is_sampling) << 32))
                 .collect(),
@@ -130,13 +140,52 @@ pub struct Recorder {
     lane: Arc<Lane>,
     scope: [u8; SCOPE_BYTES_MAX],
     scope_bytes: usize,
+    notes_calls: bool,
 }
 
 impl Recorder {
     pub(super) fn new(lane: Arc<Lane>, scope: &Scope) -> Recorder {
-        let mut recorder = Recorder { lane, scope: [0; SCOPE_BYTES_MAX], scope_bytes: 0 };
+        let mut recorder =
+            Recorder { lane, scope: [0; SCOPE_BYTES_MAX], scope_bytes: 0, notes_calls: true };
         recorder.relocate(scope);
         recorder
+    }
+
+    /// Sets whether the inputs of the calls are reported, so that they can hold up a release.
+    #[must_use]
+    pub fn noting_calls(self, notes_calls: bool) -> Recorder {
+        Recorder { notes_calls, ..self }
+    }
+
+    /// Notes the inputs that a successful evaluation has omitted.
+    #[inline(always)]
+    pub(crate) fn note_evaluation(&self, context: &Context) {
+        let Lane { layout, calls, .. } = &*self.lane;
+        let slot = match context.only_rule {
+            None => Some(layout.slot(context.on())),
+            Some((fragment, rule)) => {
+                layout.first_rule.get(usize::from(fragment)).map(|first| first + usize::from(rule))
+            }
+        };
+        if let Some(slot) = slot.filter(|_| self.notes_calls) {
+            calls.evaluated(slot, context.omitted(), context.is_ahead);
+        }
+    }
+
+    /// Notes the inputs that a successful direct roll has omitted.
+    #[inline]
+    pub(crate) fn note_roll(&self, table: u16, context: &Context) {
+        if self.notes_calls {
+            let roll = Roll { table, slot: Some(self.lane.layout.slot(context.on())) };
+            self.lane.calls.rolled(roll, context.omitted(), context.is_ahead);
+        }
+    }
+
+    /// As [`Recorder::note_roll`], without a trigger.
+    pub(crate) fn note_bare_roll(&self, table: u16, omitted: &InputSet) {
+        if self.notes_calls {
+            self.lane.calls.rolled_bare(table, omitted);
+        }
     }
 
     /// Sets the zone and shard of the following inputs.
@@ -205,7 +254,7 @@ mod tests {
     #[test]
     fn frequent_trigger_does_not_starve_rare_trigger() {
         let layout = Layout { first_timer: 2, first_rule: Box::default(), counters_count: 2 };
-        let lane = Arc::new(Lane::new(layout, 2, true));
+        let lane = Arc::new(Lane::new(layout, Calls::new(2, 0, 0), 2, true));
         let mut recorder = Recorder::new(Arc::clone(&lane), &Scope::default());
         // The first round is a burst; the others have adapted rates.
         for sampled_max in [RING_WORDS, 70, 70] {

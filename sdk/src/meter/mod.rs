@@ -2,7 +2,9 @@
 //!
 //! This module is public only for the agent, and can change in any release.
 
+mod calls;
 mod lane;
+mod names;
 
 use std::sync::atomic::Ordering::{Acquire, Relaxed};
 use std::sync::atomic::{AtomicU64, fence};
@@ -10,14 +12,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use cairn_bundle::context::ContextView;
 use cairn_bundle::image::Image;
+use cairn_bundle::inputs::calls::{self as text, LATER_COUNTERS, ON, SEPARATOR, UNSTATED};
+use cairn_bundle::inputs::{self, InputSet};
 use cairn_bundle::ir::{On, Type};
 use cairn_bundle::loot::{Drop, Gives};
 use cairn_bundle::meta::FragmentMeta;
 use cairn_bundle::scope::Scope;
 use cairn_bundle::value::Value;
 
+use self::calls::{Calls, Omissions, Roll};
 pub use self::lane::Recorder;
 use self::lane::{Lane, Layout, Sample, counters};
+use self::names::Names;
+pub use self::names::{Item, Since};
 use crate::ImageBytes;
 use crate::report::{
     BODY_BYTES_MAX, Batch, Count, Field, INPUT_BYTES_MAX, Input, Read, TEXT_CHARS_MAX,
@@ -48,6 +55,8 @@ pub struct Meter {
     /// `reads` and `read_errors` are indexed by [`Read`].
     reads: [AtomicU64; Read::ALL.len()],
     read_errors: [AtomicU64; Read::ALL.len()],
+    calls: Calls,
+    names: Names,
 }
 
 impl std::fmt::Debug for Meter {
@@ -97,6 +106,8 @@ impl Meter {
             drops: counters(entries_count),
             reads: Default::default(),
             read_errors: Default::default(),
+            calls: Calls::new(counters_count, image.table_count(), image.counter_count()),
+            names: Names::new(&image),
             image,
         }
     }
@@ -109,7 +120,12 @@ impl Meter {
         // The previous writer's stores precede the release of its reference.
         fence(Acquire);
         let index = free.unwrap_or_else(|| {
-            let lane = Lane::new(self.layout.clone(), self.first_rule, self.is_sampling);
+            let lane = Lane::new(
+                self.layout.clone(),
+                self.calls.clone(),
+                self.first_rule,
+                self.is_sampling,
+            );
             lanes.push((Arc::new(lane), vec![0; self.layout.counters_count]));
             lanes.len() - 1
         });
@@ -124,6 +140,72 @@ impl Meter {
         {
             count.fetch_add(1, Relaxed);
         }
+    }
+
+    /// Notes the inputs that a successful roll without a trigger has omitted.
+    #[inline]
+    pub fn rolled(&self, table: u16, omitted: &InputSet) {
+        self.calls.rolled_bare(table, omitted);
+    }
+
+    /// Notes a read by name.
+    #[inline]
+    pub fn mark(&self, item: Item<'_>) {
+        self.names.mark(item);
+    }
+
+    /// Notes a client's read of a parameter or a data table, if the version has it.
+    pub fn mark_named(&self, kind: Read, name: &str) {
+        let item = match kind {
+            Read::Param => names::find_param(&self.image, name),
+            Read::Table => self.image.content().table(name).map(Item::Table),
+            Read::File => None,
+        };
+        item.into_iter().for_each(|item| self.mark(item));
+    }
+
+    /// Notes a read that a client reports as a [use](text).
+    pub(crate) fn mark_use(&self, name: &str) {
+        names::find(&self.image, name).into_iter().for_each(|item| self.mark(item));
+    }
+
+    /// Returns the names that were read, in batches that each fit a frame.
+    #[must_use]
+    pub fn collect_names(&self, since: Since) -> Vec<Batch> {
+        let mut batches = Batches { digest: self.image.bundle(), all: Vec::new(), free_bytes: 0 };
+        for name in self.names.collect(&self.image, since) {
+            batches.reserve(name.len()).counts.push(Count { kind: Count::USE, name, count: 1 });
+        }
+        batches.all
+    }
+
+    /// Drains the calls, as [uses](text).
+    fn take_calls(&self) -> Vec<String> {
+        let evaluations = self.calls.take_evaluations().map(|(slot, omissions)| {
+            let subject = match slot.checked_sub(self.first_rule) {
+                Some(rule) => format!("rule.{}", self.rules[rule]),
+                None => format!("trigger.{}", self.trigger_name(slot)),
+            };
+            (subject, omissions)
+        });
+        let rolls = self.calls.take_rolls().filter_map(|(Roll { table, slot }, omissions)| {
+            let on = slot.map(|slot| format!("{SEPARATOR}{ON}{}", self.trigger_name(slot)));
+            let name = self.image.table(table)?.name;
+            Some((format!("roll.{name}{}", on.unwrap_or_default()), omissions))
+        });
+        let counters = (0..self.image.counter_count() as u16).map(inputs::Input::Counter);
+        let all = counters.chain([inputs::Input::Player, inputs::Input::Pity]);
+        let mut calls = Vec::new();
+        for (subject, Omissions { stated, has_unstated, is_ahead }) in evaluations.chain(rolls) {
+            calls.extend(has_unstated.then(|| [&subject, UNSTATED].join(SEPARATOR)));
+            let Some(omitted) = stated else { continue };
+            let supplied = all.clone().filter(|input| !omitted.contains(*input)).collect();
+            let mut words = vec![subject];
+            words.extend(text::words_of(supplied, &self.image));
+            words.extend(is_ahead.then(|| LATER_COUNTERS.to_owned()));
+            calls.push(words.join(SEPARATOR));
+        }
+        calls
     }
 
     /// Counts an error. It never waits, and formats at most one message between two collections.
@@ -196,7 +278,8 @@ impl Meter {
                 .map(move |(at, count)| (kind, Read::ALL[at].name().to_owned(), count))
         });
         let mut batches = Batches { digest: self.image.bundle(), all: Vec::new(), free_bytes: 0 };
-        for (kind, name, count) in errors.chain(reads).chain(evaluated).chain(drops) {
+        let calls = self.take_calls().into_iter().map(|call| (Count::USE, call, 1));
+        for (kind, name, count) in errors.chain(reads).chain(evaluated).chain(drops).chain(calls) {
             let count = u32::try_from(count).unwrap_or(u32::MAX);
             batches.reserve(name.len()).counts.push(Count { kind, name, count });
         }

@@ -110,6 +110,8 @@ impl Count {
     pub const FAULT: u8 = 10;
     /// One of a service's [`RequestCounters`], by its name.
     pub const REQUESTS: u8 = 11;
+    /// A [use](cairn_bundle::inputs::calls) of the version. A read is repeated for as long as the game has the version.
+    pub const USE: u8 = 12;
 
     pub(crate) fn pin(digest: Digest, version: &str) -> Count {
         Count { kind: Count::PIN, name: format!("{digest} {version:.64}"), count: 1 }

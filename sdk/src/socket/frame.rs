@@ -38,6 +38,8 @@ pub(super) const DESCRIBE: u32 = 6;
 pub(super) const IDENTIFY: u32 = 7;
 /// Requests one parameter for a player and a time.
 const PARAM: u32 = 8;
+/// Reports the names that the game has read. It has no response.
+const NAMES: u32 = 9;
 /// Announces the version that all subsequent responses use.
 pub const VERSION: u32 = 16;
 /// The response to `EVALUATE`.
@@ -71,6 +73,8 @@ pub enum ClientFrame<'a> {
     Param(i64, u64, &'a str),
     /// A trigger, the number of its evaluations that failed in the client, and an error message.
     Failed(&'a str, u32, String),
+    /// The parameters, tables and columns that the game has read, as [uses](cairn_bundle::inputs::calls).
+    Names(Vec<&'a str>),
     /// The game's activity, and its reads since the last such frame.
     Progress {
         /// `None` for an activity of a later release.
@@ -146,6 +150,13 @@ pub fn read(kind: u32, body: &[u8], count_max: usize) -> Result<ClientFrame<'_>,
             // Only a service sends them, and it may omit those at the end that are 0.
             let requests = RequestCounters(std::array::from_fn(|_| body.u32().unwrap_or(0)));
             Ok(ClientFrame::Progress { activity, reads, version, message, requests })
+        }
+        NAMES => {
+            // As for `FAILED`, an error frame would be mistaken for a response.
+            let names = std::iter::from_fn(|| body.name().ok());
+            Ok(ClientFrame::Names(
+                names.filter_map(|name| std::str::from_utf8(name).ok()).collect(),
+            ))
         }
         PARAM => {
             let (now_ms, player) =

@@ -112,6 +112,7 @@ impl Inputs {
                 if *is_tolerant { InputSet::NONE } else { omitted },
             );
             version.roll_without_context(table, roll, refused, pity, &mut drops)?;
+            evaluator.recorder().inspect(|recorder| recorder.note_bare_roll(table, &omitted));
             drawn
         } else {
             let context = context(contexts, version, input, *is_tolerant)?;

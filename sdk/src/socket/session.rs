@@ -127,6 +127,12 @@ impl Session {
                 let on = version.image().trigger_named(trigger).map(|one| On::Trigger(one.index));
                 version.meter.iter().for_each(|meter| meter.add_errors(on, count, &message));
             }
+            ClientFrame::Names(names) => {
+                version
+                    .meter
+                    .iter()
+                    .for_each(|meter| names.iter().for_each(|name| meter.mark_use(name)));
+            }
             ClientFrame::Progress { reads, message, requests, .. } => {
                 progress.with_requests(|all| all.counts.add(&requests));
                 for (kind, counts) in Read::ALL.into_iter().zip(reads) {

@@ -43,6 +43,8 @@ pub struct VersionInfo<'a, S> {
     progress: bool,
     /// Always true: this agent accepts `PARAM` frames.
     param: bool,
+    /// Always true: this agent accepts `NAMES` frames.
+    names: bool,
     /// Present only if the client requested content.
     #[serde(skip_serializing_if = "Option::is_none")]
     content: Option<Catalog<'a>>,
@@ -182,6 +184,7 @@ impl<'a, S> VersionInfo<'a, S> {
             reports: true,
             progress: true,
             param: true,
+            names: true,
             served,
             zone: query.scope.zone.clone(),
             shard: query.scope.shard.clone(),

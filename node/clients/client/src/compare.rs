@@ -7,15 +7,19 @@ use bytes::Bytes;
 use cairn_bundle::envelope::Envelope;
 use cairn_bundle::manifest::Manifest;
 use cairn_control::command::breaking::Break;
+use cairn_control::command::uses::{Assessment, Comparison, Strictness};
 use cairn_gossip::BundleRef;
 use cairn_merkle::Digest;
 use cairn_ruleset::breaking;
 use cairn_ruleset::contents::Contents;
 use cairn_ruleset::image::{Image, ImageError};
 use cairn_ruleset::upload::{self, Upload};
+use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 use cairn_types::preview::{Preview, Request};
-use hyper::Method;
+use cairn_types::status::Status;
+use cairn_types::uses::{self, Uses};
+use hyper::{Method, StatusCode};
 use tokio::sync::Mutex;
 
 use crate::Client;
@@ -144,16 +148,51 @@ fn complete(bytes: &[u8], known: &Upload) -> Option<Upload> {
 }
 
 /// Fails if an image is invalid, which [`download`] rules out.
-pub fn breaking_changes(old: &Contents, new: &Contents) -> Result<Vec<Break>, Failure> {
-    let found =
-        breaking::compare_all(old, new).map_err(|error| Failure::internal(error.to_string()))?;
+pub fn breaking_changes(old: &Contents, new: &Contents) -> Result<Comparison, Failure> {
+    let invalid = |error: ImageError| Failure::internal(error.to_string());
+    let found = breaking::compare_all(old, new).map_err(invalid)?;
     let breaks = found.iter().map(|one| Break {
         description: format!("{} {}: {}", one.kind.word(), one.name, one.what),
         triggers: [one.triggers(old), one.outcome_triggers(old), one.outcome_triggers(new)]
             .concat(),
         reinterprets_param: one.reinterprets_param(old),
+        removed: one.removed(),
     });
-    Ok(breaks.collect())
+    let required = |version: &Contents| {
+        Image::open(&version.image[..]).map(|image| breaking::requirements(&image)).map_err(invalid)
+    };
+    Ok(Comparison { breaks: breaks.collect(), old: required(old)?, new: required(new)? })
+}
+
+/// Judges a release of `target` by what the channel's games pass and read. The nodes are asked only if that matters.
+///
+/// # Errors
+/// As [`Client::read`].
+pub async fn assess(
+    client: &Client,
+    (current, status): (&Channel, &Status),
+    (baseline, target): (&BundleRef, &BundleRef),
+    comparison: &Comparison,
+) -> Result<Assessment, Failure> {
+    let strict = Strictness { old: current.is_strict(baseline), new: current.is_strict(target) };
+    let client = client.with_timeout(uses::TIMEOUT.saturating_add(PREVIEW_MARGIN));
+    let (path, mut all) = (format!("/v1/channels/{}/uses", current.channel), Uses::default());
+    let headers = [("content-type", "application/json".to_owned())];
+    for request in uses::Request::split(comparison.subjects(strict)) {
+        let body =
+            serde_json::to_vec(&request).map_err(|error| Failure::internal(error.to_string()))?;
+        let response = client.send(Method::POST, &path, &headers, body.into()).await?;
+        // An agent of release 0.11 has no such route.
+        if response.status == StatusCode::NOT_FOUND {
+            let warning = Some(comparison.unchecked(strict, &current.channel));
+            return Ok(Assessment { failures: Vec::new(), warning });
+        }
+        let Uses { coverage, nodes } = response.decode()?;
+        all.coverage.missing.extend(coverage.missing);
+        all.nodes.extend(nodes);
+    }
+    let kills = Vec::from_iter(status.kills.iter().filter(|kill| kill.channel == current.channel));
+    Ok(comparison.assess(strict, &kills, &all))
 }
 
 /// Evaluates a published version on the recent inputs of a channel's games.

@@ -102,6 +102,7 @@ codes! {
         SdkTooOld = "sdk_too_old",
         GameInterprets = "game_interprets",
         ChannelNotServed = "channel_not_served",
+        InputOmitted = "input_omitted",
         OverrideMissed = "override_missed",
         ReportUnreadable = "report_unreadable",
         NeverReleased = "never_released",

@@ -57,5 +57,6 @@ pub mod suggest;
 pub mod text;
 pub mod timeline;
 pub mod traffic;
+pub mod uses;
 pub mod value;
 pub mod versions;

@@ -41,7 +41,7 @@ pub struct ProgramRuns {
     pub depends_on_timing: bool,
 }
 
-/// The games of one channel on one node.
+/// The games of one channel on one node. Both lists are empty if they only read or roll through the API.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     /// `<ruleset>/<name>`.

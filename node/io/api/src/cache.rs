@@ -99,6 +99,8 @@ impl ResponseCache {
         crate::note_request(&live, request.headers());
         if let Some(read) = entry.read {
             live.count_read(read, "", Some(()));
+            let name = request.uri().path().rsplit('/').next().unwrap_or_default();
+            crate::note_read(&live, request.headers(), read, name);
         }
         let ([before, after], staleness) = (&entry.body, live.staleness_ms().to_string());
         let mut response = Response::new(Body::from([before.as_str(), &staleness, after].concat()));

@@ -68,7 +68,8 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, StatusCode};
 use cairn_agent::agent::AgentHandle;
 use cairn_gossip::channel_names::ALL_CHANNELS;
-use cairn_runtime::live::Live;
+use cairn_runtime::live::{Caller, Live};
+use cairn_sdk::report::Read;
 use cairn_types::channels::Channel;
 use cairn_types::problem::Problem;
 use cairn_types::suggest;
@@ -100,8 +101,20 @@ pub struct ApiState {
 
 /// Counts a request as a sign of a running game, unless one of Cairn's commands has sent it.
 fn note_request(live: &Live, headers: &HeaderMap) {
-    if outdated::client_release(headers).is_none() {
+    if caller(headers) == Caller::Game {
         live.note_request();
+    }
+}
+
+/// Tells games from Cairn's own programs.
+fn caller(headers: &HeaderMap) -> Caller {
+    if outdated::client_release(headers).is_none() { Caller::Game } else { Caller::Unguarded }
+}
+
+/// Notes a game's read by name, so that a release does not remove the parameter or table.
+fn note_read(live: &Live, headers: &HeaderMap, kind: Read, name: &str) {
+    if caller(headers) == Caller::Game {
+        live.note_read(kind, name);
     }
 }
 
@@ -233,6 +246,19 @@ impl Api {
     pub(crate) fn note_request(&self, requested: Option<&str>, headers: &HeaderMap) {
         if let Some(live) = self.channel(requested).ok().and_then(|name| self.agent.live(name)) {
             note_request(&live, headers);
+        }
+    }
+
+    /// Like [`note_read`], for the live version of a request's channel. A conditional request counts too.
+    pub(crate) fn note_read(
+        &self,
+        requested: Option<&str>,
+        headers: &HeaderMap,
+        kind: Read,
+        name: &str,
+    ) {
+        if let Some(live) = self.channel(requested).ok().and_then(|name| self.agent.live(name)) {
+            note_read(&live, headers, kind, name);
         }
     }
 

@@ -141,6 +141,7 @@ pub async fn read(
     Query(query): Query<ParamsQuery>,
     request: Request,
 ) -> Result<Response, Problem> {
+    api.note_read(query.channel.as_deref(), request.headers(), report::Read::Param, &name);
     let render = |live: &Live, target: Target<'_>| {
         let Some(info) = live.count_read(report::Read::Param, &name, live.param_for(&name, target))
         else {

@@ -90,6 +90,7 @@ pub static ROUTES: &[Route] = &[
     route(Get, "/v1/channels/{ruleset}/{name}/rollout", READER, SIGNERS, Path, |method| on(method, channels::rollout)),
     route(Get, "/v1/channels/{ruleset}/{name}/traffic", READER, SIGNERS, Path, |method| on(method, surveys::traffic)),
     route(Post, "/v1/channels/{ruleset}/{name}/preview", READER, SIGNERS, Path, |method| on(method, surveys::preview)),
+    route(Post, "/v1/channels/{ruleset}/{name}/uses", READER, SIGNERS, Path, |method| on(method, surveys::uses)),
     route(Post, "/v1/signals", PUBLISHER, NO_KEY, ExactChannel, |method| on(method, signals::report)),
     route(Get, "/v1/versions", READER, SIGNERS, RulesetOrChannel, |method| on(method, versions::list)),
     route(Get, "/v1/heads/{digest}", READER, SIGNERS, Fleet, |method| on(method, heads::read)),

@@ -1,4 +1,4 @@
-//! `/v1/channels/RULESET/NAME/traffic` and `/preview`: totals about a channel's games, from the whole fleet.
+//! `/v1/channels/RULESET/NAME/traffic`, `/preview` and `/uses`: totals about a channel's games, from the whole fleet.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use cairn_types::preview::{Preview, Request};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 use cairn_types::traffic::Traffic;
+use cairn_types::uses::{self, SUBJECTS_BYTES_MAX, Uses};
 
 use crate::{Api, body, stored};
 
@@ -54,6 +55,25 @@ pub async fn preview(
             api.agent.amounts(channel, digest, timeout, &preview.coverage.missing).await.ok();
     }
     Ok(Json(preview))
+}
+
+/// `POST …/uses`: returns the names that games read and the inputs that they supply. Fails like [`traffic`].
+pub async fn uses(
+    State(api): State<Api>,
+    Path((ruleset, name)): Path<(String, String)>,
+    headers: HeaderMap,
+    body: Body,
+) -> Result<Json<Uses>, Problem> {
+    let request: uses::Request = from_json(&body::read(&headers, body, BODY_BYTES_MAX).await?)?;
+    if request.bytes() > SUBJECTS_BYTES_MAX {
+        let detail = format!("they have {} bytes, limit {SUBJECTS_BYTES_MAX}", request.bytes());
+        return Err(Problem::bad("bad-request", "too many subjects", detail)
+            .hint("send several requests")
+            .field("subjects"));
+    }
+    let full_name = format!("{ruleset}/{name}");
+    let channel = api.managed_channel(Some(&full_name)).await?;
+    api.agent.uses(channel, request).await.map(Json).map_err(to_problem)
 }
 
 fn to_problem(error: SurveyError) -> Problem {

@@ -171,6 +171,7 @@ pub async fn page(
         Some(cursor) => decode_cursor(cursor, query.digest)?,
         None => (0, query.digest),
     };
+    api.note_read(query.channel.as_deref(), &headers, report::Read::Table, &name);
     let render = |live: Arc<Live>| blocking(move || encode_page(&live, &name, first, limit));
     let common = ContentQuery { channel: query.channel, wait: query.wait, digest };
     content::conditional(&api, &common, &headers, render).await
@@ -224,6 +225,7 @@ pub async fn row(
     Query(query): Query<ContentQuery>,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
+    api.note_read(query.channel.as_deref(), &headers, report::Read::Table, &name);
     let render = |live: Arc<Live>| {
         blocking(move || {
             let table = find(&live, &name)?;

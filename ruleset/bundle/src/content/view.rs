@@ -284,6 +284,12 @@ pub struct Param<'a> {
 }
 
 impl<'a> Param<'a> {
+    /// Returns the parameter's position among the version's text and list parameters.
+    #[must_use]
+    pub fn index(self) -> usize {
+        self.position
+    }
+
     /// Returns the parameter's name and type.
     #[must_use]
     pub fn def(self) -> &'a ParamDef {

@@ -3,12 +3,15 @@
 //! The statement is the last claims of the context's [guard](crate::guard). Release 0.11 ignores them, because it does
 //! not know their subject. Each has three bytes of an [`InputSet`] and then [`MARKER`], and the first bytes come last.
 
+pub mod calls;
 mod needs;
+mod requirements;
 mod scan;
 
 use std::ops::{BitAnd, BitOr, BitOrAssign};
 
 pub use needs::{Needs, reachable};
+pub use requirements::{Requirements, Shortfall};
 
 use crate::guard::Guard;
 use crate::image::Image;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use cairn_sdk::Version;
 use cairn_sdk::content::{Key, Kind, Param, Table};
+use cairn_sdk::meter::Item;
 use cairn_sdk::report::Read;
 
 use super::abi::{cairn_cell, cairn_column, cairn_content, cairn_file, cairn_row, cairn_table};
@@ -104,7 +105,7 @@ pub(crate) unsafe fn find_param<'a>(
         Some(param) if ty.is_empty() => Ok(param),
         _ => version.content().expect_param(name, ty),
     };
-    Ok((version.counted(Read::Param, param)?, version))
+    Ok((version.looked_up(Read::Param, param, Item::Cell)?, version))
 }
 
 /// Reads a plain file, by a path such as `config/server.yaml`.
@@ -161,7 +162,7 @@ pub unsafe extern "C" fn cairn_content_table(
             Some(found) if key.is_empty() => Ok(found),
             _ => version.content().expect_table(name, key),
         };
-        let found = version.counted(Read::Table, found)?;
+        let found = version.looked_up(Read::Table, found, Item::Table)?;
         let found = cairn_table {
             content,
             index: found.index(),
@@ -202,7 +203,7 @@ pub unsafe extern "C" fn cairn_table_column(
             Some(found) if ty.is_empty() => Ok(found),
             _ => table.expect_column(name, ty, allow_empty),
         };
-        let found = version.counted(Read::Table, found)?;
+        let found = version.looked_up(Read::Table, found, |at| Item::Column(table, at))?;
         // SAFETY: The output pointer is writable or null.
         unsafe { write_out(index, found) };
         Ok(())

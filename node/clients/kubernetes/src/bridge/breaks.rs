@@ -1,18 +1,32 @@
 //! Rejects a version that would break running games, as `cairn rollout` does.
 
+use std::time::{Duration, Instant};
+
 use cairn_bridge::Report;
 use cairn_client::{Client, compare};
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::line;
+use cairn_control::command::uses::{Assessment, Comparison};
 use cairn_gossip::BundleRef;
 use cairn_merkle::Digest;
 use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
 
-/// Caches the last comparison, because a rejected release is retried every few seconds.
+/// Time for which a refusal stands before the nodes are asked again.
+const SURVEY_PERIOD: Duration = Duration::from_secs(15);
+
+/// Caches the last results, because a rejected release is retried every few seconds.
 #[derive(Default)]
-pub(super) struct BreakingCheck(Option<([Digest; 2], Vec<Break>)>);
+pub(super) struct BreakingCheck(Option<Checked>);
+
+struct Checked {
+    pair: [Digest; 2],
+    comparison: Comparison,
+    /// See [`Assessment::failures`].
+    failures: Vec<String>,
+    surveyed: Instant,
+}
 
 impl BreakingCheck {
     /// Checks `target` for breaking changes and logs them.
@@ -31,7 +45,27 @@ impl BreakingCheck {
             return Ok(());
         }
         let is_guarded = !is_allowed && breaking::is_guarded(current, target, status);
-        let breaks = match self.compare_cached(agent, &baseline, target).await {
+        let checked = async {
+            let checked = self.compare_cached(agent, &baseline, target).await?;
+            if is_guarded
+                && (checked.failures.is_empty() || checked.surveyed.elapsed() >= SURVEY_PERIOD)
+            {
+                let versions = (&baseline, target);
+                let Assessment { failures, warning } =
+                    compare::assess(agent, (current, status), versions, &checked.comparison)
+                        .await?;
+                if let Some(warning) = warning.filter(|_| failures.is_empty()) {
+                    tracing::warn!(
+                        version = target.version,
+                        warning,
+                        "some games cannot be checked"
+                    );
+                }
+                (checked.failures, checked.surveyed) = (failures, Instant::now());
+            }
+            Ok::<_, Failure>((&checked.comparison.breaks[..], &checked.failures[..]))
+        };
+        let breaks = match checked.await {
             Ok(breaks) => breaks,
             Err(failure) if is_guarded => {
                 let message = format!(
@@ -59,27 +93,27 @@ impl BreakingCheck {
         agent: &Client,
         old: &BundleRef,
         new: &BundleRef,
-    ) -> Result<&[Break], Failure> {
+    ) -> Result<&mut Checked, Failure> {
         let pair = [old.digest, new.digest];
-        let breaks = match self.0.take() {
-            Some((known, breaks)) if known == pair => breaks,
+        let checked = match self.0.take() {
+            Some(known) if known.pair == pair => known,
             _ => {
                 let before = compare::download(agent, old, true).await?;
-                let breaks = compare::breaking_changes(
+                let comparison = compare::breaking_changes(
                     &before,
                     &compare::download(agent, new, true).await?,
                 )?;
-                if let Some(Break { description, .. }) = breaks.first() {
+                if let Some(Break { description, .. }) = comparison.breaks.first() {
                     tracing::warn!(
                         new.version,
-                        count = breaks.len(),
+                        count = comparison.breaks.len(),
                         first = description,
                         "the version has breaking changes"
                     );
                 }
-                breaks
+                Checked { pair, comparison, failures: Vec::new(), surveyed: Instant::now() }
             }
         };
-        Ok(&self.0.insert((pair, breaks)).1)
+        Ok(self.0.insert(checked))
     }
 }

@@ -21,6 +21,8 @@ pub struct Break {
     pub triggers: Vec<String>,
     /// Whether a parameter's raw value changes its meaning. Any game with an SDK may read it.
     pub reinterprets_param: bool,
+    /// The [subject](cairn_bundle::inputs::calls) of the reads that fail, if a parameter, table or column is gone.
+    pub removed: Option<String>,
 }
 
 /// Returns the version to compare `target` with: the last fully rolled-out one. `None` if there is none, or
@@ -53,17 +55,15 @@ fn has_worked(current: &Channel, target: &BundleRef) -> bool {
 /// Returns whether a break can be a reason to refuse `target`: games use the channel, and it is not a
 /// rollback.
 pub fn is_guarded(current: &Channel, target: &BundleRef, status: &Status) -> bool {
-    !has_worked(current, target)
-        && usage_by_node(status, &current.channel)
-            .any(|(_, usage)| !usage.triggers.is_empty() || !usage.games.is_empty())
+    !has_worked(current, target) && usage_by_node(status, &current.channel).next().is_some()
 }
 
-/// Returns the reason to refuse `target`, if it breaks triggers that games have recently evaluated, or if
-/// running games would misread a parameter.
+/// Returns the reason to refuse `target`, if it breaks triggers that games have recently evaluated, if running games
+/// would misread a parameter, or if there are other [`failures`](super::uses::Assessment::failures).
 pub fn refusal(
     current: &Channel,
     target: &BundleRef,
-    breaks: &[Break],
+    (breaks, failures): (&[Break], &[String]),
     status: &Status,
 ) -> Option<String> {
     let harmful = breaks.iter().filter_map(|one| {
@@ -76,16 +76,14 @@ pub fn refusal(
         // Each agent lists itself first, but all bridges must give the same message.
         nodes.sort();
         nodes.dedup();
-        (!nodes.is_empty()).then_some((&one.description, nodes))
+        let description = &one.description;
+        (!nodes.is_empty())
+            .then(|| format!("{description} (used in the last hour on {})", name_list(&nodes)))
     });
-    let harmful: Vec<_> = harmful.collect();
-    let ((description, nodes), more) =
-        harmful.split_first().filter(|_| is_guarded(current, target, status))?;
+    let harmful: Vec<_> = harmful.chain(failures.iter().cloned()).collect();
+    let (first, more) = harmful.split_first().filter(|_| is_guarded(current, target, status))?;
     let more = if more.is_empty() { String::new() } else { format!(", and {} more", more.len()) };
-    let (version, nodes) = (&target.version, name_list(nodes));
-    let text = format!(
-        "{version} would break running games: {description} (used in the last hour on {nodes}){more}"
-    );
+    let text = format!("{} would break running games: {first}{more}", target.version);
     Some(sanitize(&text).into_owned())
 }
 
@@ -139,17 +137,19 @@ mod tests {
                 description: "a parameter is gone".into(),
                 triggers: Vec::new(),
                 reinterprets_param: false,
+                removed: None,
             },
             Break {
                 description: "a field is new".into(),
                 triggers: vec!["kill".into()],
                 reinterprets_param: false,
+                removed: None,
             },
         ];
         refusal(
             current,
             &version(target),
-            &breaks,
+            (&breaks, &[]),
             &Status { members: vec![member], ..Status::default() },
         )
     }
@@ -168,9 +168,13 @@ mod tests {
     fn a_reinterpreted_parameter_is_refused_while_a_game_with_an_sdk_runs() {
         let is_refused = |games, triggers, reinterprets_param| {
             let usage = vec![Usage { channel: "hunt/prod".into(), triggers, games }];
-            let breaks =
-                [Break { description: "retyped".into(), triggers: Vec::new(), reinterprets_param }];
-            refusal(&channel(), &version(3), &breaks, &Status { usage, ..Status::default() })
+            let breaks = [Break {
+                description: "retyped".into(),
+                triggers: Vec::new(),
+                reinterprets_param,
+                removed: None,
+            }];
+            refusal(&channel(), &version(3), (&breaks, &[]), &Status { usage, ..Status::default() })
                 .is_some()
         };
         let game = Games { program: "game".into(), sdk: "go".into(), stuck_on: None, count: 1 };

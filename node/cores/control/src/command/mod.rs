@@ -22,6 +22,7 @@ pub mod preview;
 pub mod quarantine;
 mod release;
 mod rollback;
+pub mod uses;
 
 pub use change::{Author, BRIDGE, Change, DELETE, KEEP_VERSION, ROLLBACK, ROLLOUT, WITHDRAWN};
 pub use channels::{fleet_channels, is_blank};

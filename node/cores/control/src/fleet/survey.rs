@@ -1,10 +1,10 @@
 //! Surveys: scatter-gather queries about the games on other nodes.
 //!
-//! The requesting node dials each of its [`Respondents`] directly, so a survey costs the same in a fleet of any
+//! The requesting node dials each of its [`Respondents`] directly. A sample of them costs the same in a fleet of any
 //! size. Requests and replies are postcard, and their variants are append-only. Replies hold totals and
 //! extremes, never inputs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_gossip::{Address, NodeId, Peer};
 use cairn_merkle::{Digest, decode};
@@ -28,7 +28,7 @@ pub struct SurveyRequest {
     pub topic: Topic,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Topic {
     /// The counts of the live generation.
     Traffic,
@@ -36,6 +36,8 @@ pub enum Topic {
     Preview(Digest),
     /// The amounts of this candidate on those inputs.
     Amounts(Digest),
+    /// The recent [uses](cairn_bundle::inputs::calls) of these subjects. Every node with games is asked.
+    Uses(BTreeSet<String>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -45,6 +47,7 @@ pub enum Reply {
     Traffic(Box<VersionTraffic>),
     Preview(Totals),
     Amounts(Amounts),
+    Uses(BTreeSet<String>),
 }
 
 impl SurveyRequest {
@@ -81,7 +84,7 @@ impl Reply {
 
     fn halve(&mut self) {
         match self {
-            Reply::Failed(_) => {}
+            Reply::Failed(_) | Reply::Uses(_) => {}
             Reply::Traffic(traffic) => {
                 let VersionTraffic { counts, weights, .. } = &mut **traffic;
                 halve(&mut counts.fires, |count| *count);
@@ -137,20 +140,21 @@ impl Respondents {
     pub(crate) fn choose(
         fleet: &Fleet,
         own: (NodeId, &Report),
-        channel: &str,
+        SurveyRequest { channel, topic, .. }: &SurveyRequest,
         excluded: Option<Digest>,
     ) -> Respondents {
         let others = fleet
             .active()
             .filter_map(|one| Some((one.node, one.report.as_deref()?, one.live.clone())));
+        let is_census = matches!(topic, Topic::Uses(_));
         let (mut turns, mut nodes) = (BTreeMap::new(), Vec::new());
         for (node, report, route) in others.chain([(own.0, own.1, None)]) {
             let Some(served) = report.channel(channel) else { continue };
             if excluded.is_some() && served.active_digest == excluded {
                 continue;
             }
-            let is_used = report.usage.iter().any(|usage| usage.channel == channel);
-            if is_used || !report.no_games {
+            let is_used = report.usage.iter().any(|usage| usage.channel == *channel);
+            if is_used || !(report.no_games || is_census) {
                 let turn = turns.entry((is_used, served.active_digest, &report.zone)).or_insert(0);
                 *turn += 1;
                 nodes.push(((!is_used, *turn, node), report, route));
@@ -159,7 +163,8 @@ impl Respondents {
         nodes.sort_by_key(|(rank, ..)| *rank);
         let mut respondents = Respondents::default();
         respondents.coverage.serving = nodes.len();
-        for ((.., node), report, route) in nodes.into_iter().take(RESPONDENTS_MAX) {
+        let count = if is_census { nodes.len() } else { RESPONDENTS_MAX };
+        for ((.., node), report, route) in nodes.into_iter().take(count) {
             let name = report.name.clone();
             respondents.waiting.insert(node, Respondent { name, route });
         }
@@ -218,7 +223,11 @@ mod tests {
         };
         let bytes = [&b"\x03a/b\x09\x01"[..], &[7; 32]].concat();
         assert_eq!((request.encode(), SurveyRequest::decode(&bytes)), (bytes, Ok(request)));
-        assert!(SurveyRequest::decode(b"\x03a/b\x09\x03").is_err());
+        assert!(SurveyRequest::decode(b"\x03a/b\x09\x04").is_err());
+        let uses = BTreeSet::from(["param.p".to_owned()]);
+        let request = SurveyRequest::decode(b"\x03a/b\x09\x03\x01\x07param.p").unwrap();
+        assert_eq!(request.topic, Topic::Uses(uses.clone()));
+        assert_eq!(Reply::Uses(uses).encode(), b"\x04\x01\x07param.p");
 
         let mut traffic = VersionTraffic { version: "1".into(), nodes: 1, ..Default::default() };
         traffic.counts.errors.insert("t".into(), 4);

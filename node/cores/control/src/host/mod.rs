@@ -80,6 +80,11 @@ pub trait Host {
         None
     }
 
+    /// Describes an input that a channel's live version needs, and that a client has lately omitted without an error.
+    fn tolerated_omission(&self, _channel: &str) -> Option<String> {
+        None
+    }
+
     /// Returns the channels that connected games ask for and this node does not serve, sorted.
     fn unserved_channels(&self) -> Vec<String> {
         Vec::new()

@@ -382,13 +382,13 @@ impl Control {
     /// baseline.
     pub fn respondents(&mut self, core: &Agent, request: &SurveyRequest) -> Respondents {
         self.fleet.refresh(core.replica());
-        let is_preview = request.topic != Topic::Traffic;
+        let is_preview = matches!(request.topic, Topic::Preview(_) | Topic::Amounts(_));
         let staged = core
             .replica()
             .directive(&request.channel)
             .filter(|one| is_preview && one.rollout.is_some());
         let excluded = staged.map(|directive| directive.target.digest);
-        Respondents::choose(&self.fleet, (self.profile.node, &self.own), &request.channel, excluded)
+        Respondents::choose(&self.fleet, (self.profile.node, &self.own), request, excluded)
     }
 
     /// Returns whether this node fires the timers while no leader is elected, as of the last poll: the

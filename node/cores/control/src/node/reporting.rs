@@ -116,6 +116,9 @@ impl Control {
             running_games: own_games.running,
             observed_games: own_games.observed,
             stranded_games: own_games.stranded,
+            omissions: (self.profile.channels.iter())
+                .filter_map(|name| Some((name.clone(), host.tolerated_omission(name)?)))
+                .collect(),
             unserved_channels: host.unserved_channels(),
             holds_cursors: core.holds_cursors(),
             addr: replica.config().addr.to_string(),
@@ -243,15 +246,22 @@ impl Control {
         if is_due {
             self.games_due = now.plus(report_interval(core.replica()));
         }
-        let all = self.profile.channels.iter().map(|name| {
-            let Usage { mut games, triggers, .. } = host.usage(name).unwrap_or_default();
+        let all = self.profile.channels.iter().filter_map(|name| {
+            let usage = host.usage(name);
+            // Clients that only read or roll appear in neither list.
+            let is_used = usage.as_ref().is_some_and(|usage| usage.games.is_empty());
+            let Usage { mut games, triggers, .. } = usage.unwrap_or_default();
             if !is_due {
                 let reported = self.own.usage.iter().find(|usage| usage.channel == *name);
                 games = reported.map(|usage| usage.games.clone()).unwrap_or_default();
             }
-            Usage { channel: name.clone(), games, triggers }
+            (is_used || !games.is_empty() || !triggers.is_empty()).then(|| Usage {
+                channel: name.clone(),
+                games,
+                triggers,
+            })
         });
-        all.filter(|usage| !usage.games.is_empty() || !usage.triggers.is_empty()).collect()
+        all.collect()
     }
 
     /// Returns whether this controller asks all nodes to gossip their details. After a canary's incident,

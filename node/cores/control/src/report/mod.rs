@@ -139,6 +139,8 @@ pub(crate) struct Report {
     pub(crate) stranded_games: BTreeMap<String, StrandedGames>,
     /// See [`Host::unserved_channels`](crate::Host::unserved_channels).
     pub(crate) unserved_channels: Vec<String>,
+    /// By channel; see [`Host::tolerated_omission`](crate::Host::tolerated_omission).
+    pub(crate) omissions: BTreeMap<String, String>,
     /// See [`Agent::holds_cursors`](cairn_core::Agent::holds_cursors).
     pub(crate) holds_cursors: bool,
 

@@ -58,6 +58,7 @@ impl Report {
             let bytes = self.encode_whole();
             if bytes.len() > bytes_max
                 && (self.game_zones.pop().is_some()
+                    || self.omissions.pop_last().is_some()
                     || self.unserved_channels.pop().is_some()
                     || self.controller.dialable.pop().is_some()
                     || self.expiring_certificates.pop_last().is_some()
@@ -107,6 +108,7 @@ impl Report {
         let rejected = self.channels.iter_mut().filter_map(|served| served.rejected.as_mut());
         let mut others: Vec<_> = self.relayed.iter_mut().map(|one| &mut one.reason).collect();
         others.extend(&mut self.controller.read_only);
+        others.extend(self.omissions.values_mut());
         others.extend(
             self.games.iter_mut().flat_map(|one| one.problem.iter_mut().chain(&mut one.warning)),
         );

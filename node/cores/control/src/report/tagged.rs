@@ -38,6 +38,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(19, &mut report.clock_offset_ms);
     visitor.field(20, &mut report.expiring_certificates);
     visitor.field(21, &mut report.holds_cursors);
+    visitor.field(22, &mut report.omissions);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

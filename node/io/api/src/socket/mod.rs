@@ -313,12 +313,16 @@ fn handle_frame(
         ClientFrame::Param(now_ms, player, name) => {
             let now_ms = targeting::time(Some(now_ms))?.unwrap_or(0);
             let (live, scope) = (session.live(), session.scope());
+            live.note_read(cairn_sdk::report::Read::Param, name);
             frame::write_param(
                 outbox,
                 (live.image(), &live.page(scope)),
                 name,
                 Target { scope, player, now_ms },
             );
+        }
+        ClientFrame::Names(names) => {
+            presence.inspect(|presence| presence.note_names(session.live().digest(), &names));
         }
         ClientFrame::Failed(trigger, count, message) => {
             session.live().record_errors(trigger, count, &message)

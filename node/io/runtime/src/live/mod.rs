@@ -30,6 +30,7 @@ mod roll;
 mod sample;
 mod traffic;
 mod usage;
+mod uses;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -52,7 +53,7 @@ pub use activation::used_by_older_sdks;
 pub use connections::UnservedGame;
 pub use error::EvalError;
 pub use evaluate::wall_ms;
-pub use evaluate::{EvalRequest, Evaluated, InputValue, Outcome};
+pub use evaluate::{EvalRequest, Evaluated, InputValue, Omitted, Outcome, Partial};
 pub use gate_metrics::{GateFailure, GateMetrics, SignalSource};
 pub use kill_switch::KillState;
 pub use local::Runner;
@@ -62,6 +63,7 @@ pub use params::ParamInfo;
 pub use parts::Part;
 pub use pity::UnknownPity;
 pub use roll::{Eligible, Exclusion, ItemDrop, RollOutput, RollRequest};
+pub use traffic::Caller;
 pub use usage::{ChannelUsage, Game, Presence};
 
 /// An immutable snapshot that serves reads on one channel: a version, its generation and the kill switches.

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 
+use cairn_bundle::inputs::{InputSet, Requirements};
 use cairn_bundle::ir::On;
 use cairn_bundle::loot::{Draws, Drop, Gives, Tables as _};
 use cairn_bundle::value::is_id;
-use cairn_sdk::meter::Meter;
+use cairn_sdk::meter::{Meter, Since};
 use cairn_sdk::report::{Batch, Count, Read, Report, TEXT_CHARS_MAX};
 use cairn_sdk::{Evaluator, Scope};
 use cairn_types::traffic::{Counts, OTHER, Tally, Usage, VersionTraffic, add};
@@ -25,12 +26,15 @@ pub(super) struct Traffic {
     /// For the timers that the agent fires, which are no use of a trigger by a game.
     timer_meter: OnceLock<Meter>,
     counts: Mutex<Counts>,
+    pub(super) requirements: OnceLock<Requirements>,
 }
 
 /// The origin of an evaluation.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Caller {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Caller {
     Game,
+    /// Counted like a game, but no evidence of what games need: Cairn's own commands, and a request for all flags.
+    Unguarded,
     Timer,
 }
 
@@ -41,6 +45,7 @@ impl Traffic {
             meter: OnceLock::new(),
             timer_meter: OnceLock::new(),
             counts: Mutex::default(),
+            requirements: OnceLock::new(),
         }
     }
 }
@@ -103,7 +108,8 @@ impl Live {
         work: impl FnOnce(&mut Evaluator) -> T,
     ) -> cairn_sdk::Result<T> {
         self.loaded.with_sandbox(scope, self.kills(), |evaluator| {
-            evaluator.set_recorder(self.meter_of(caller).map(|meter| meter.recorder(scope)));
+            let recorder = self.meter_of(caller).map(|meter| meter.recorder(scope));
+            evaluator.set_recorder(recorder.map(|one| one.noting_calls(caller == Caller::Game)));
             let result = work(evaluator);
             evaluator.set_recorder(None);
             result
@@ -113,6 +119,18 @@ impl Live {
     #[inline]
     pub(super) fn count_drop(&self, drop: &Drop<'_>) {
         self.meter().inspect(|meter| meter.dropped(drop));
+    }
+
+    /// Notes the inputs that a successful roll without a trigger has omitted.
+    pub(super) fn note_roll(&self, caller: Caller, table: u16, omitted: InputSet) {
+        self.meter()
+            .filter(|_| caller == Caller::Game)
+            .inspect(|meter| meter.rolled(table, &omitted));
+    }
+
+    /// Notes that a game reads a parameter or a data table through the API.
+    pub fn note_read(&self, kind: Read, name: &str) {
+        self.meter().inspect(|meter| meter.mark_named(kind, name));
     }
 
     /// Counts one of the agent's own errors by its trigger.
@@ -206,7 +224,15 @@ impl Live {
             [(&traffic.meter, Caller::Game), (&traffic.timer_meter, Caller::Timer)]
         {
             let batches = meter.get().map(Meter::collect).unwrap_or_default();
-            batches.into_iter().for_each(|batch| self.record_batch(batch, caller));
+            for batch in batches {
+                traffic.usage.state().uses.add_served(&batch, Instant::now());
+                self.record_batch(batch, caller);
+            }
+        }
+        for batch in
+            traffic.meter.get().into_iter().flat_map(|one| one.collect_names(Since::Cleared))
+        {
+            traffic.usage.state().uses.add_served(&batch, Instant::now());
         }
         Some(&traffic.usage)
     }

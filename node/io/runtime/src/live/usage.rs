@@ -8,12 +8,14 @@ use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
 use cairn_sdk::report::{Activity, Loaded};
+use cairn_types::release::Release;
 use cairn_types::text::sanitize;
 use cairn_types::traffic::{ANY_TRIGGER, Counts, Games, NAMES_MAX, OTHER, Usage};
 
 use super::connections::Requests;
 use super::liveness::LivenessTracker;
 use super::sample::Sample;
+use super::uses::Uses;
 use super::zones::Zones;
 
 /// Time for which a trigger counts as used after its last successful evaluation.
@@ -48,6 +50,9 @@ pub(super) struct State {
     pub(super) changed_at: Option<Instant>,
     last_connection_id: u64,
     pub(super) used_triggers: BTreeMap<String, Instant>,
+    pub(super) uses: Uses,
+    /// The connections that have reported an activity, which `CAIRN_REPORT=off` never does.
+    counting: BTreeSet<u64>,
     /// Totals since the agent started.
     pub(super) totals: Counts,
     pub(super) scoped: cairn_types::requests::RequestLog,
@@ -69,8 +74,8 @@ pub struct Game {
 
 /// A guard that lists a game as connected until it is dropped.
 pub struct Presence {
-    usage: Arc<ChannelUsage>,
-    connection: u64,
+    pub(super) usage: Arc<ChannelUsage>,
+    pub(super) connection: u64,
     /// Whether the game has evaluated rules since its last report.
     has_evaluated: AtomicBool,
 }
@@ -124,6 +129,7 @@ impl Presence {
     /// Records the game's activity. Unless the last one is an ending, dropping the guard counts as a crash.
     pub fn report(&self, activity: Activity) {
         let state = &mut *self.usage.state();
+        state.counting.insert(self.connection);
         let game = state.games.get(&self.connection).map(|(game, _)| game);
         let process = game.map_or((None, ""), |game| (game.process, game.program.as_str()));
         let loaded = game.and_then(|game| Some(game.version.as_ref()?.0));
@@ -144,6 +150,7 @@ impl Drop for Presence {
         let mut state = self.usage.state();
         state.games.remove(&self.connection);
         state.loaded.remove(&self.connection);
+        state.counting.remove(&self.connection);
         state.in_shared.remove(&self.connection);
         state.liveness.disconnect(self.connection, Instant::now());
     }
@@ -183,6 +190,16 @@ impl State {
         version.is_none_or(|(digest, _)| *digest == live)
     }
 
+    /// Whether a connected game does not report its uses.
+    pub(super) fn has_unreported_game(&self) -> bool {
+        self.games.iter().any(|(connection, (game, _))| {
+            let (program, sdk) = (String::new(), game.sdk.clone());
+            let release = Games { program, sdk, stuck_on: None, count: 1 }.release();
+            release.is_some_and(|release| release < Release::CURRENT)
+                || (self.in_shared.contains_key(connection) && !self.counting.contains(connection))
+        })
+    }
+
     pub(super) fn mark_used(&mut self, trigger: &str, now: Instant) {
         let has_capacity =
             self.used_triggers.len() < NAMES_MAX || self.used_triggers.contains_key(trigger);
@@ -207,7 +224,7 @@ impl State {
             triggers = vec![ANY_TRIGGER.to_owned()];
         }
         let games = self.games(live, now);
-        let is_idle = games.is_empty() && triggers.is_empty();
+        let is_idle = !self.uses.trim(now) && games.is_empty() && triggers.is_empty();
         (!is_idle).then(|| Usage { channel: channel.to_owned(), games, triggers })
     }
 

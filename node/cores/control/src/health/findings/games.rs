@@ -19,7 +19,10 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
         });
         let all =
             troubles.chain(loading(report)).chain(deviations(report)).chain(failed_gates(report));
-        all.chain(unserved(report)).map(|one| one.on_node(&report.name)).collect::<Vec<_>>()
+        all.chain(unserved(report))
+            .chain(omissions(report))
+            .map(|one| one.on_node(&report.name))
+            .collect::<Vec<_>>()
     };
     // Every controller reports the same loops.
     let loops = inputs.reports.iter().flat_map(|(_, report)| &report.controller.pod_loops);
@@ -104,6 +107,18 @@ fn unserved(report: &Report) -> Option<Finding> {
             &format!("a game on {name} asks for {channels}, which that agent does not serve, so it gets no release or kill"),
             "correct the game's channel, or add it to the agent's --channel",
         )
+    })
+}
+
+fn omissions(report: &Report) -> impl Iterator<Item = Finding> {
+    report.omissions.iter().map(|(channel, omission)| {
+        let name = &report.name;
+        Finding::with_fix(
+            Code::InputOmitted,
+            &format!("{name} on {channel}: {omission}, which a client omits, so it gets wrong answers"),
+            "make the client pass it; on versions that are released from now on, omitting it is an error",
+        )
+        .on_channel(channel)
     })
 }
 

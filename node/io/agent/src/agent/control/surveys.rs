@@ -136,6 +136,7 @@ impl Surveys {
         let live = self.live.load(&channel).ok_or_else(|| failed("it has no live version"))?;
         let (candidate, kind, empty) = match topic {
             Topic::Traffic => return Err(Reply::Traffic(live.traffic().into())),
+            Topic::Uses(subjects) => return Err(Reply::Uses(live.uses(&subjects))),
             Topic::Preview(candidate) => {
                 (candidate, Kind::Totals, Reply::Preview(Default::default()))
             }

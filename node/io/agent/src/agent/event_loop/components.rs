@@ -144,6 +144,10 @@ impl Host for Components {
         self.games_directory.as_deref()
     }
 
+    fn tolerated_omission(&self, channel: &str) -> Option<String> {
+        self.live.load(channel)?.tolerated_omission()
+    }
+
     fn unserved_channels(&self) -> Vec<String> {
         self.live.unserved_channels()
     }

@@ -6,6 +6,7 @@ use cairn_control::fleet::survey::{Reply, SurveyRequest, Topic};
 use cairn_merkle::Digest;
 use cairn_types::preview::{AmountSurvey, Amounts, Preview};
 use cairn_types::traffic::{Coverage, Missing, Traffic};
+use cairn_types::uses::{self, Uses};
 
 use super::AgentHandle;
 use crate::agent::control::surveys::TIMEOUT_MAX;
@@ -28,7 +29,7 @@ impl AgentHandle {
     /// respond are listed in the result.
     pub async fn traffic(&self, channel: &str) -> Result<Traffic, SurveyError> {
         let mut traffic = Traffic { channel: channel.to_owned(), ..Traffic::default() };
-        let add = |reply| {
+        let add = |_, reply| {
             if let Reply::Traffic(node) = reply {
                 traffic.merge(*node);
             }
@@ -36,6 +37,21 @@ impl AgentHandle {
         let coverage = self.survey(channel, Topic::Traffic, TRAFFIC_TIMEOUT, &[], add).await?;
         traffic.versions.sort_by(|a, b| a.version.cmp(&b.version));
         Ok(Traffic { coverage, ..traffic })
+    }
+
+    /// Asks every node with games of a channel how they use some subjects.
+    pub async fn uses(&self, channel: &str, request: uses::Request) -> Result<Uses, SurveyError> {
+        let mut found = Uses::default();
+        let add = |node: String, reply| {
+            if let Reply::Uses(texts) = reply {
+                for text in texts {
+                    found.nodes.entry(text).or_default().insert(node.clone());
+                }
+            }
+        };
+        let topic = Topic::Uses(request.subjects);
+        let coverage = self.survey(channel, topic, uses::TIMEOUT, &[], add).await?;
+        Ok(Uses { coverage, ..found })
     }
 
     /// Evaluates a published version against the recent inputs of a channel's games.
@@ -46,7 +62,7 @@ impl AgentHandle {
         timeout: Duration,
     ) -> Result<Preview, SurveyError> {
         let mut preview = Preview { channel: channel.to_owned(), ..Preview::default() };
-        let add = |reply| {
+        let add = |_, reply| {
             if let Reply::Preview(node) = reply {
                 preview.totals.merge(node);
             }
@@ -65,7 +81,7 @@ impl AgentHandle {
         missing: &[Missing],
     ) -> Result<AmountSurvey, SurveyError> {
         let mut found = Amounts::default();
-        let add = |reply| {
+        let add = |_, reply| {
             if let Reply::Amounts(node) = reply {
                 found.merge(node);
             }
@@ -82,7 +98,7 @@ impl AgentHandle {
         topic: Topic,
         timeout: Duration,
         skipped: &[Missing],
-        mut add: impl FnMut(Reply),
+        mut add: impl FnMut(String, Reply),
     ) -> Result<Coverage, SurveyError> {
         let timeout = timeout.min(TIMEOUT_MAX);
         let deadline = tokio::time::Instant::now() + timeout;
@@ -97,7 +113,10 @@ impl AgentHandle {
         while !respondents.waiting.is_empty() {
             let Ok(next) = tokio::time::timeout_at(deadline, replies.recv()).await else { break };
             let (node, reply) = next.ok_or_else(|| self.stopped_error())?;
-            respondents.record_reply(&node, reply).into_iter().for_each(&mut add);
+            let name = respondents.waiting.get(&node).map(|one| one.name.clone());
+            if let Some((name, reply)) = name.zip(respondents.record_reply(&node, reply)) {
+                add(name, reply);
+            }
         }
         Ok(respondents.finish())
     }

@@ -129,6 +129,7 @@ fn handle_report(report: Report, table: &LiveTable, connection: &mut Connection)
         if let Some(loaded) = report.loaded() {
             presence.set_loaded(loaded);
         }
+        presence.note_uses(&report.batch);
         if report.has_evaluations() {
             presence.note_evaluation();
         }
