@@ -139,8 +139,10 @@ impl Evaluator {
     }
 
     /// Switches to the parameter values of another zone or shard. Costs three binary searches if
-    /// the same overrides apply there, otherwise a copy of the parameter page into every fragment.
+    /// the same overrides apply there, otherwise a copy of the parameter page into every fragment. A name that `scope`
+    /// omits is the version's.
     pub fn relocate(&mut self, scope: &Scope) {
+        let scope = &*crate::host::completed(scope, self.version.scope());
         self.state.recorder.iter_mut().for_each(|recorder| recorder.relocate(scope));
         if let Some(patch) = self.state.patch.as_mut().filter(|patch| patch.scope != *scope) {
             patch.scope.clone_from(scope);

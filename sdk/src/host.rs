@@ -3,6 +3,7 @@
 //! The file has the lines `zone NAME` and `shard NAME`, each only if the agent has that setting. Readers skip other
 //! lines.
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use crate::permissions::{self, FileKind};
@@ -41,6 +42,16 @@ fn is_hosts(name: Option<&str>) -> bool {
     name.is_none_or(|name| name == HOST)
 }
 
+/// Returns `requested`, with the host's name in place of each that it omits.
+pub(crate) fn completed<'a>(requested: &'a Scope, host: &Scope) -> Cow<'a, Scope> {
+    let pick = |own, host| if is_hosts(Option::as_deref(own)) { host } else { own };
+    let (zone, shard) = (pick(&requested.zone, &host.zone), pick(&requested.shard, &host.shard));
+    if (zone, shard) == (&requested.zone, &requested.shard) {
+        return Cow::Borrowed(requested);
+    }
+    Cow::Owned(Scope { zone: zone.clone(), shard: shard.clone() })
+}
+
 /// A reader's scope, completed with the host's.
 #[derive(Debug)]
 pub(crate) struct Placement {
@@ -67,14 +78,7 @@ impl Placement {
     }
 
     pub(crate) fn scope(&self) -> Scope {
-        let pick = |requested: &Option<String>, host: &Option<String>| {
-            if is_hosts(requested.as_deref()) { host.clone() } else { requested.clone() }
-        };
-        let Placement { requested, host } = self;
-        Scope {
-            zone: pick(&requested.zone, &host.zone),
-            shard: pick(&requested.shard, &host.shard),
-        }
+        completed(&self.requested, &self.host).into_owned()
     }
 }
 
