@@ -96,3 +96,26 @@ fn the_output_of_0_8_is_current_until_its_timers_move() {
     std::fs::write(home.path().join("raid/a.rules.hcl"), earlier).unwrap();
     cli.run("codegen . --lang go --out go.txt --check").exits(3);
 }
+
+#[test]
+fn the_output_of_0_11_is_current_while_it_matches_the_rules() {
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/codegen-0.11.0");
+    let rules = std::fs::read_to_string(format!("{golden}/shop.rules.hcl")).unwrap();
+    let home = tempfile::tempdir().unwrap();
+    copy(golden, home.path().join("shop"));
+    let cli = cairn().dir(home.path().join("shop"));
+    for (from, to, code) in [
+        ("< 2", "< 3", 0),
+        ("gifts", "presents", 3),
+        ("timer \"sale\"", "timer \"fair\" { every = \"1d\" }\ntimer \"sale\"", 3),
+        ("luck ", "fate ", 3),
+    ] {
+        assert!(rules.contains(from));
+        std::fs::write(home.path().join("shop/shop.rules.hcl"), rules.replace(from, to)).unwrap();
+        for lang in ["rust", "ts", "go", "csharp", "cpp", "java"] {
+            let check = format!("codegen . --lang {lang} --out {lang}.txt --check");
+            let output = cli.run(&check).exits(code);
+            assert_eq!(output.stderr.contains("its omitted inputs are 0"), code == 0, "{output}");
+        }
+    }
+}

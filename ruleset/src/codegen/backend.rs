@@ -6,6 +6,10 @@
 use super::content::ContentBackend;
 use super::names::Scope;
 
+/// The end of the comment on a context's constructor.
+pub(super) const OMITTED_INPUTS: &str = "The seed is then fresh for each evaluation, the time is the clock's, and \
+    timers follow their schedules. A rule that reads an unset player or counter is an error.";
+
 /// The naming conventions and templates of a target language, used by [`super::walk`].
 pub(super) struct Backend {
     pub(super) indent: &'static str,
@@ -81,6 +85,17 @@ pub(super) struct Context {
     pub(super) guard: Vec<(usize, u64)>,
     /// One bit per field.
     pub(super) fields_mask: u64,
+    pub(super) seed_mark: Mark,
+    pub(super) time_mark: Mark,
+    pub(super) player_mark: Mark,
+}
+
+/// The bit of the guard that says that an input is omitted. The input's setter clears it.
+#[derive(Clone, Copy)]
+pub(super) struct Mark {
+    /// Byte offset in the context.
+    pub(super) at: usize,
+    pub(super) mask: u8,
 }
 
 pub(super) struct Field {
@@ -99,6 +114,7 @@ pub(super) struct Counter {
     pub(super) ident: String,
     pub(super) offset: usize,
     pub(super) max: i64,
+    pub(super) mark: Mark,
 }
 
 pub(super) struct Timer {

@@ -1,6 +1,8 @@
 //! C++17: one header, no dependency but the standard library.
 
-use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
+use super::backend::{
+    Backend, Context, Counter, Enum, Field, Head, Kind, Mark, OMITTED_INPUTS, Outcome, Timer, Value,
+};
 use super::content;
 use super::names::{Scope, pascal, snake, snake_setter};
 use super::text::{each, only_if, string_list};
@@ -87,6 +89,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, layout_id, fields_mask, .. } = def;
+    let [seed, time, player] = [def.seed_mark, def.time_mark, def.player_mark].map(clear);
     let guard = each(&def.guard, |(at, word)| format!("put({at}, UINT64_C({word:#x}));"));
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
@@ -98,19 +101,20 @@ fn context(def: &Context, _: &mut Scope) -> String {
             static constexpr std::string_view name = {quoted};
             static constexpr std::uint32_t trigger = {index};
             static constexpr std::size_t size = {bytes};
-            /// Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules.
+            /// Starts with nothing set. {OMITTED_INPUTS}
             {ident}() {{
                 put(0, UINT64_C({ABI}) | std::uint64_t{{trigger}} << 32);
                 put({MADE_FOR_AT}, UINT64_C({layout_id:#x}));{guard}
             }}
-            /// Sets the random seed.
-            void seed(std::uint64_t value) {{ put({SEED_AT}, value); }}
+            /// Sets the random seed, until it is changed.
+            void seed(std::uint64_t value) {{ put({SEED_AT}, value); {seed} }}
             /// Sets the player id.
-            void player(std::uint64_t value) {{ put({PLAYER_AT}, value); }}
+            void player(std::uint64_t value) {{ put({PLAYER_AT}, value); {player} }}
             /// Sets the Unix time in milliseconds. Returns false and sets nothing outside the years 1970 to 9999.
             [[nodiscard]] bool now_ms(std::int64_t value) {{
                 if (value < 0 || value > INT64_C({INSTANT_MAX})) return false;
                 put({NOW_AT}, static_cast<std::uint64_t>(value));
+                {time}
                 return true;
             }}{setters}
             /// Returns the encoded context, or null until every field is set.
@@ -126,6 +130,11 @@ fn context(def: &Context, _: &mut Scope) -> String {
             std::uint64_t set_ = 0;
         }};"
     )
+}
+
+/// Returns the statement that clears a mark.
+fn clear(Mark { at, mask }: Mark) -> String {
+    format!("bytes_[{at}] = static_cast<std::uint8_t>(bytes_[{at}] & {});", !mask)
 }
 
 fn field(Field { value, min, max, range, offset }: &Field) -> String {
@@ -148,10 +157,11 @@ fn field(Field { value, min, max, range, offset }: &Field) -> String {
     )
 }
 
-fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
+fn counter(Counter { name, ident, offset, max, mark }: &Counter) -> String {
+    let mark = clear(*mark);
     format!(
         "/// Sets the count in the window of `{name}`, capped at {max}.
-        void {ident}(std::uint64_t count) {{ put({offset}, count < {max} ? count : {max}); }}"
+        void {ident}(std::uint64_t count) {{ put({offset}, count < {max} ? count : {max}); {mark} }}"
     )
 }
 

@@ -3,7 +3,9 @@
 //! The output has no nullable annotations: they require C# 8, and generated files are outside the nullable
 //! context by default.
 
-use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
+use super::backend::{
+    Backend, Context, Counter, Enum, Field, Head, Kind, Mark, OMITTED_INPUTS, Outcome, Timer, Value,
+};
 use super::content;
 use super::names::{Scope, pascal, pascal_setter};
 use super::text::{comment, each, only_if, string_list};
@@ -88,6 +90,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, layout_id, .. } = def;
+    let [seed, time, player] = [def.seed_mark, def.time_mark, def.player_mark].map(clear);
     let guard = each(&def.guard, |(at, word)| format!("Put({at}, {word:#x}UL);"));
     let set = only_if(!def.fields.is_empty(), "private ulong set;");
     let setters =
@@ -106,22 +109,23 @@ fn context(def: &Context, _: &mut Scope) -> String {
             /// <summary>The trigger's index.</summary>
             public const uint Trigger = {index};
             private readonly byte[] bytes = new byte[{bytes}];{set}
-            /// <summary>Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules.</summary>
+            /// <summary>Starts with nothing set. {OMITTED_INPUTS}</summary>
             public {ident}()
             {{
                 BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(0), {ABI});
                 BinaryPrimitives.WriteUInt32LittleEndian(bytes.AsSpan(4), Trigger);
                 Put({MADE_FOR_AT}, {layout_id}UL);{guard}
             }}
-            /// <summary>Sets the random seed.</summary>
-            public void Seed(ulong value) {{ Put({SEED_AT}, value); }}
+            /// <summary>Sets the random seed, until it is changed.</summary>
+            public void Seed(ulong value) {{ Put({SEED_AT}, value); {seed} }}
             /// <summary>Sets the player id.</summary>
-            public void Player(ulong value) {{ Put({PLAYER_AT}, value); }}
+            public void Player(ulong value) {{ Put({PLAYER_AT}, value); {player} }}
             /// <summary>Sets the Unix time in milliseconds. Returns false and sets nothing outside the years 1970 to 9999.</summary>
             public bool NowMs(long value)
             {{
                 if (value < 0 || value > {INSTANT_MAX}L) return false;
                 Put({NOW_AT}, unchecked((ulong)value));
+                {time}
                 return true;
             }}{setters}
             /// <summary>Returns the encoded context, or null until every field is set.</summary>
@@ -135,6 +139,11 @@ fn context(def: &Context, _: &mut Scope) -> String {
             }}
         }}"
     )
+}
+
+/// Returns the statement that clears a mark.
+fn clear(Mark { at, mask }: Mark) -> String {
+    format!("bytes[{at}] &= {};", !mask)
 }
 
 fn field(Field { value, min, max, offset, .. }: &Field) -> String {
@@ -153,10 +162,11 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
     )
 }
 
-fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
+fn counter(Counter { name, ident, offset, max, mark }: &Counter) -> String {
+    let mark = clear(*mark);
     format!(
         "/// <summary>Sets the count in the window of {name}, capped at {max}.</summary>
-        public void {ident}(ulong count) {{ Put({offset}, Math.Min(count, {max}UL)); }}"
+        public void {ident}(ulong count) {{ Put({offset}, Math.Min(count, {max}UL)); {mark} }}"
     )
 }
 

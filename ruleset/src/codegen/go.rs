@@ -1,6 +1,8 @@
 //! Go: no dependency but the standard library. The package is named after the rule set.
 
-use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
+use super::backend::{
+    Backend, Context, Counter, Enum, Field, Head, Kind, Mark, OMITTED_INPUTS, Outcome, Timer, Value,
+};
 use super::content;
 use super::names::{Scope, pascal, pascal_setter, snake};
 use super::text::{comment, each, only_if, string_list};
@@ -108,6 +110,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, types: &mut Scope) -> (Strin
 
 fn context(def: &Context, types: &mut Scope) -> String {
     let Context { name, ident, index, bytes, layout_id, fields_mask, .. } = def;
+    let [seed, time, player] = [def.seed_mark, def.time_mark, def.player_mark].map(clear);
     let guard = each(&def.guard, |(at, word)| format!("put(context.bytes[:], {at}, {word:#x})"));
     let (new, trigger) =
         (types.allocate(format!("New{ident}")), types.allocate(format!("{ident}Trigger")));
@@ -125,7 +128,7 @@ fn context(def: &Context, types: &mut Scope) -> String {
         // {trigger} is the trigger's index.
         const {trigger} uint32 = {index}
 
-        // {new} starts with no field set. The seed, player, time and counters are 0; timers follow their schedules.
+        // {new} starts with nothing set. {OMITTED_INPUTS}
         func {new}() *{ident} {{
             context := &{ident}{{}}
             binary.LittleEndian.PutUint32(context.bytes[0:4], {ABI})
@@ -134,14 +137,16 @@ fn context(def: &Context, types: &mut Scope) -> String {
             return context
         }}
 
-        // Seed sets the random seed.
+        // Seed sets the random seed, until it is changed.
         {func} Seed(value uint64) {{
             put(context.bytes[:], {SEED_AT}, value)
+            {seed}
         }}
 
         // Player sets the player id.
         {func} Player(value uint64) {{
             put(context.bytes[:], {PLAYER_AT}, value)
+            {player}
         }}
 
         // NowMs sets the time in milliseconds since 1970, no later than the year 9999.
@@ -150,6 +155,7 @@ fn context(def: &Context, types: &mut Scope) -> String {
                 return err
             }}
             put(context.bytes[:], {NOW_AT}, uint64(value))
+            {time}
             return nil
         }}{fields}{counters}{timers}
 
@@ -161,6 +167,11 @@ fn context(def: &Context, types: &mut Scope) -> String {
             return context.bytes[:]
         }}"#
     )
+}
+
+/// Returns the statement that clears a mark.
+fn clear(Mark { at, mask }: Mark) -> String {
+    format!("context.bytes[{at}] &^= {mask}")
 }
 
 fn field(Field { value, min, max, offset, .. }: &Field, func: &str) -> String {
@@ -179,7 +190,8 @@ fn field(Field { value, min, max, offset, .. }: &Field, func: &str) -> String {
     )
 }
 
-fn counter(Counter { name, ident, offset, max }: &Counter, func: &str) -> String {
+fn counter(Counter { name, ident, offset, max, mark }: &Counter, func: &str) -> String {
+    let mark = clear(*mark);
     format!(
         "
         // {ident} sets the count in the window of `{name}`, capped at {max}.
@@ -188,6 +200,7 @@ fn counter(Counter { name, ident, offset, max }: &Counter, func: &str) -> String
                 count = {max}
             }}
             put(context.bytes[:], {offset}, count)
+            {mark}
         }}"
     )
 }

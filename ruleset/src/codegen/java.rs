@@ -1,6 +1,8 @@
 //! Java 22: one public class with nested types, on top of the Java SDK.
 
-use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
+use super::backend::{
+    Backend, Context, Counter, Enum, Field, Head, Kind, Mark, OMITTED_INPUTS, Outcome, Timer, Value,
+};
 use super::names::{Scope, camel, pascal, upper};
 use super::text::{each, quoted};
 use super::{content, walk};
@@ -61,17 +63,6 @@ pub fn java(
     package: Option<&str>,
     class: Option<&str>,
 ) -> Result<String, JavaNameError> {
-    java_with(contents, package, class, walk::Binding::ByName)
-}
-
-/// Like [`java()`]; see [`super::generate_with`].
-#[doc(hidden)]
-pub fn java_with(
-    contents: &Contents,
-    package: Option<&str>,
-    class: Option<&str>,
-    binding: walk::Binding,
-) -> Result<String, JavaNameError> {
     let package = package.unwrap_or("cairn.generated");
     if !package.split('.').all(|part| is_identifier(part, &[KEYWORDS])) {
         return Err(JavaNameError { kind: "package", name: package.to_owned() });
@@ -81,7 +72,7 @@ pub fn java_with(
     if !is_identifier(&class, &[KEYWORDS, TYPES]) {
         return Err(JavaNameError { kind: "class", name: class });
     }
-    Ok(walk::file(contents, &BACKEND, (package, &class), binding))
+    Ok(walk::file(contents, &BACKEND, (package, &class)))
 }
 
 fn is_identifier(name: &str, reserved: &[&str]) -> bool {
@@ -159,26 +150,32 @@ fn context(def: &Context, _: &mut Scope) -> String {
     let fields: String =
         def.fields.iter().flat_map(|field| [", ", field.value.quoted.as_str()]).collect();
     let header = u64::from(ABI) | (*index as u64) << 32;
+    let last = def.counters.last().map_or(def.seed_mark, |counter| counter.mark);
+    // The base class cannot read a word back, so the context keeps a copy of those with marks.
+    let marked = def.guard.iter().filter(|(at, _)| (last.at - last.at % 8..bytes - 8).contains(at));
+    let copies = each(marked, |(at, word)| format!("private long omitted{at} = {word:#x}L;"));
+    let [seed, time, player] = [def.seed_mark, def.time_mark, def.player_mark].map(clear);
     let common = [
         Setter {
-            doc: "Sets the seed of the random draws. Every long is valid".to_owned(),
+            doc: "Sets the seed of the random draws, until it is changed. Every long is valid"
+                .to_owned(),
             signature: "seed(long value)".to_owned(),
-            body: format!("put({SEED_AT}, value);"),
+            body: format!("put({SEED_AT}, value);\n{seed}"),
         },
         Setter {
             doc: "Sets the player. Every long is valid".to_owned(),
             signature: "player(long value)".to_owned(),
-            body: format!("put({PLAYER_AT}, value);"),
+            body: format!("put({PLAYER_AT}, value);\n{player}"),
         },
         Setter {
             doc: "Sets the player to the id that the HTTP API derives from this UUID".to_owned(),
             signature: "player(java.util.UUID value)".to_owned(),
-            body: format!("put({PLAYER_AT}, cairn.game.Rules.playerId(value));"),
+            body: format!("put({PLAYER_AT}, cairn.game.Rules.playerId(value));\n{player}"),
         },
         Setter {
             doc: "Sets the time, in milliseconds since 1970".to_owned(),
             signature: "nowMs(long value)".to_owned(),
-            body: format!("put({NOW_AT}, checked(\"now\", value, 0L, {INSTANT_MAX}L));"),
+            body: format!("put({NOW_AT}, checked(\"now\", value, 0L, {INSTANT_MAX}L));\n{time}"),
         },
     ];
     let setters = common.into_iter().chain(def.fields.iter().map(field));
@@ -191,9 +188,9 @@ fn context(def: &Context, _: &mut Scope) -> String {
         "/** The input of the trigger {name}. A setter throws CairnException for a value that is out of range. */
         public static final class {ident} extends cairn.game.Context {{
             /** The trigger's name. */
-            public static final String TRIGGER = {quoted};
+            public static final String TRIGGER = {quoted};{copies}
 
-            /** Starts without fields. The seed, the player, the time and counters are 0; timers follow their schedules. */
+            /** Starts with nothing set. {OMITTED_INPUTS} */
             public {ident}() {{
                 super({bytes}{fields});
                 put(0, {header:#x}L);
@@ -210,6 +207,12 @@ struct Setter {
     body: String,
 }
 
+/// Returns the statement that clears a mark.
+fn clear(Mark { at, mask }: Mark) -> String {
+    let (word, bit) = (at - at % 8, u64::from(mask) << (at % 8 * 8));
+    format!("put({word}, omitted{word} &= ~{bit:#x}L);")
+}
+
 fn field(Field { value, min, max, offset, .. }: &Field) -> Setter {
     let Value { name, quoted, ident, index, kind, ty, doc, .. } = value;
     let raw = match kind {
@@ -224,12 +227,14 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> Setter {
     }
 }
 
-fn counter(Counter { name, ident, offset, max }: &Counter) -> Setter {
-    let quoted = quoted(name);
+fn counter(Counter { name, ident, offset, max, mark }: &Counter) -> Setter {
+    let (quoted, mark) = (quoted(name), clear(*mark));
     Setter {
         doc: format!("Sets the count in the window of {name}, capped at {max}"),
         signature: format!("{ident}(long count)"),
-        body: format!("put({offset}, checked({quoted}, Long.min(count, {max}L), 0L, {max}L));"),
+        body: format!(
+            "put({offset}, checked({quoted}, Long.min(count, {max}L), 0L, {max}L));\n{mark}"
+        ),
     }
 }
 

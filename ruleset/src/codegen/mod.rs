@@ -7,7 +7,8 @@
 //! identical output.
 //!
 //! A context ends with a [`cairn_bundle::guard`], so evaluation fails if the generated code would misread the
-//! version's outcomes or enums. A [`cairn_bundle::typed_name`] protects a parameter in the same way.
+//! version's outcomes or enums. A [`cairn_bundle::typed_name`] protects a parameter in the same way. The guard
+//! also lists the [omitted inputs](cairn_bundle::inputs), and each setter removes its own.
 //!
 //! Data tables and text and list parameters are not part of that hash. Their generated types call the
 //! language's SDK, and check names and types against each version that they read.
@@ -26,8 +27,8 @@ mod text;
 mod ts;
 mod walk;
 
-pub use java::{JavaNameError, java, java_with};
-pub use walk::{Binding, schema_hash};
+pub use java::{JavaNameError, java};
+pub use walk::schema_hash;
 
 use crate::contents::Contents;
 
@@ -49,13 +50,6 @@ pub enum Language {
 /// Generates one source file in `language`.
 #[must_use]
 pub fn generate(contents: &Contents, language: Language) -> String {
-    generate_with(contents, language, Binding::ByName)
-}
-
-/// Like [`generate`]. `cairn codegen --check` needs it to recognize an earlier release's code.
-#[doc(hidden)]
-#[must_use]
-pub fn generate_with(contents: &Contents, language: Language, binding: Binding) -> String {
     let backend = match language {
         Language::Rust => &rust::BACKEND,
         Language::TypeScript => &ts::BACKEND,
@@ -63,7 +57,7 @@ pub fn generate_with(contents: &Contents, language: Language, binding: Binding) 
         Language::CSharp => &csharp::BACKEND,
         Language::Cpp => &cpp::BACKEND,
     };
-    walk::file(contents, backend, ("", ""), binding)
+    walk::file(contents, backend, ("", ""))
 }
 
 /// A Rust module `data` for `include!`, with the enums, the row types, and the text and list parameters. It

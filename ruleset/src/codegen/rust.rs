@@ -1,6 +1,8 @@
 //! Rust: `no_std`, no allocation, no dependency.
 
-use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
+use super::backend::{
+    Backend, Context, Counter, Enum, Field, Head, Kind, Mark, OMITTED_INPUTS, Outcome, Timer, Value,
+};
 use super::content;
 use super::names::{Scope, pascal, snake, snake_setter, upper};
 use super::text::{comment, each, quoted};
@@ -96,6 +98,7 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, S
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, layout_id, fields_mask, .. } = def;
+    let [seed, time, player] = [def.seed_mark, def.time_mark, def.player_mark].map(clear);
     let guard = each(&def.guard, |(at, word)| format!("({at}, {word:#x}),"));
     let setters =
         [each(&def.fields, field), each(&def.counters, counter), each(&def.timers, timer)];
@@ -131,21 +134,23 @@ fn context(def: &Context, _: &mut Scope) -> String {
                 }}
                 Self {{ bytes, set: 0 }}
             }};
-            /// Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules.
+            /// Starts with nothing set. {OMITTED_INPUTS}
             pub const fn new() -> Self {{
                 Self::EMPTY
             }}
             fn put(&mut self, at: usize, value: u64) {{
                 self.bytes[at..at + 8].copy_from_slice(&value.to_le_bytes());
             }}
-            /// Sets the random seed.
+            /// Sets the random seed, until it is changed.
             pub fn seed(&mut self, value: u64) -> &mut Self {{
                 self.put({SEED_AT}, value);
+                {seed}
                 self
             }}
             /// Sets the player id.
             pub fn player(&mut self, value: u64) -> &mut Self {{
                 self.put({PLAYER_AT}, value);
+                {player}
                 self
             }}
             /// Sets the Unix time in milliseconds, up to the year 9999.
@@ -154,6 +159,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
                     return Err(OutOfRange {{ name: "now_ms", value, min: 0, max: {INSTANT_MAX} }});
                 }}
                 self.put({NOW_AT}, value as u64);
+                {time}
                 Ok(self)
             }}{setters}
             /// Returns the encoded context, or `None` until every field is set.
@@ -162,6 +168,11 @@ fn context(def: &Context, _: &mut Scope) -> String {
             }}
         }}"#
     )
+}
+
+/// Returns the statement that clears a mark.
+fn clear(Mark { at, mask }: Mark) -> String {
+    format!("self.bytes[{at}] &= !{mask};")
 }
 
 fn field(Field { value, min, max, offset, .. }: &Field) -> String {
@@ -186,11 +197,13 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
     )
 }
 
-fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
+fn counter(Counter { name, ident, offset, max, mark }: &Counter) -> String {
+    let mark = clear(*mark);
     format!(
         "/// Sets the count in the window of `{name}`, capped at {max}.
         pub fn {ident}(&mut self, count: u64) -> &mut Self {{
             self.put({offset}, count.min({max}));
+            {mark}
             self
         }}"
     )

@@ -1,6 +1,8 @@
 //! TypeScript, ES2020: no dependency; 64-bit numbers are `bigint`.
 
-use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
+use super::backend::{
+    Backend, Context, Counter, Enum, Field, Head, Kind, Mark, OMITTED_INPUTS, Outcome, Timer, Value,
+};
 use super::content;
 use super::names::{Scope, camel};
 use super::text::{each, only_if, quoted, string_list};
@@ -67,19 +69,33 @@ fn enumeration(Enum { name, ident, values }: &Enum, _: &mut Scope) -> (String, S
 
 fn context(def: &Context, _: &mut Scope) -> String {
     let Context { name, quoted, ident, index, bytes, layout_id, fields_mask, .. } = def;
+    let [seed, time, player] = [def.seed_mark, def.time_mark, def.player_mark].map(clear);
     let guard =
         each(&def.guard, |(at, word)| format!("this.view.setBigUint64({at}, {word:#x}n, true);"));
     let common = [
-        ("Sets the random seed: 64 bits, unsigned.", "seed", SEED_AT, u64::MAX),
-        ("Sets the player id: 64 bits, unsigned.", "player", PLAYER_AT, u64::MAX),
-        ("Sets the Unix time in ms, up to the year 9999.", "nowMs", NOW_AT, INSTANT_MAX as u64),
+        (
+            "Sets the random seed, until it is changed: 64 bits, unsigned.",
+            "seed",
+            SEED_AT,
+            u64::MAX,
+            seed,
+        ),
+        ("Sets the player id: 64 bits, unsigned.", "player", PLAYER_AT, u64::MAX, player),
+        (
+            "Sets the Unix time in ms, up to the year 9999.",
+            "nowMs",
+            NOW_AT,
+            INSTANT_MAX as u64,
+            time,
+        ),
     ];
-    let common = each(common, |(doc, method, at, max)| {
+    let common = each(common, |(doc, method, at, max, mark)| {
         format!(
             r#"/** {doc} Throws a RangeError if out of range. */
             {method}(value: bigint): this {{
               inRange("{method}", value, value, 0n, {max}n);
               this.view.setBigUint64({at}, value, true);
+              {mark}
               return this;
             }}"#
         )
@@ -95,7 +111,7 @@ fn context(def: &Context, _: &mut Scope) -> String {
           private readonly raw = new Uint8Array({bytes});
           private readonly view = new DataView(this.raw.buffer);
           private set = 0n;
-          /** Starts with no field set. The seed, player, time and counters are 0; timers follow their schedules. */
+          /** Starts with nothing set. {OMITTED_INPUTS} */
           constructor() {{
             this.view.setUint32(0, {ABI}, true);
             this.view.setUint32(4, {index}, true);
@@ -107,6 +123,11 @@ fn context(def: &Context, _: &mut Scope) -> String {
           }}
         }}"
     )
+}
+
+/// Returns the statement that clears a mark.
+fn clear(Mark { at, mask }: Mark) -> String {
+    format!("this.view.setUint8({at}, this.view.getUint8({at}) & ~{mask});")
 }
 
 fn field(Field { value, min, max, offset, .. }: &Field) -> String {
@@ -128,13 +149,15 @@ fn field(Field { value, min, max, offset, .. }: &Field) -> String {
     )
 }
 
-fn counter(Counter { name, ident, offset, max }: &Counter) -> String {
+fn counter(Counter { name, ident, offset, max, mark }: &Counter) -> String {
+    let mark = clear(*mark);
     let (label, limit) = (quoted(&format!("rate of {name}")), u64::MAX);
     format!(
         "/** Sets the count in the window of `{name}`, capped at {max}. */
         {ident}(count: bigint): this {{
           inRange({label}, count, count, 0n, {limit}n);
           this.view.setBigUint64({offset}, count < {max}n ? count : {max}n, true);
+          {mark}
           return this;
         }}"
     )

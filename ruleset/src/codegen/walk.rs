@@ -1,10 +1,13 @@
 //! Language-independent traversal of a rule set, which orders and names the generated items.
 
+use cairn_bundle::inputs::Input;
 use cairn_bundle::typed_name::TypedName;
 use cairn_bundle::{guard, slot_names};
 use cairn_merkle::Digest;
 
-use super::backend::{Backend, Context, Counter, Enum, Field, Head, Kind, Outcome, Timer, Value};
+use super::backend::{
+    Backend, Context, Counter, Enum, Field, Head, Kind, Mark, Outcome, Timer, Value,
+};
 use super::content::{self, EnumIdents};
 use super::names::{Scope, pascal};
 use super::text::{comment, indented, quoted};
@@ -17,21 +20,11 @@ use crate::meta::{ParamMeta, Schema};
 use crate::schema_hash::{Label, labels, shape};
 use crate::targeting::is_synthetic;
 
-/// How a generated context identifies its counters and timers.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Binding {
-    ByName,
-    /// As before release 0.9.
-    ByPosition,
-}
-
 /// Generates a source file whose types are nested in `class`, if that is not empty, and avoid its name.
 pub(super) fn file(
     contents: &Contents,
     backend: &Backend,
     (package, class): (&str, &str),
-    binding: Binding,
 ) -> String {
     let schema = &contents.schema;
     let image = image(contents);
@@ -42,7 +35,7 @@ pub(super) fn file(
     let enums = enums(schema, backend, &mut types, &mut parts);
     let generator = Generator { contents, backend, enums };
     let fragments: Vec<_> = contents.fragments.iter().map(|code| &code.meta).collect();
-    let names = image.as_ref().filter(|_| binding == Binding::ByName).map(slot_names::words);
+    let names = image.as_ref().map(slot_names::words);
     for (index, trigger) in schema.triggers.iter().enumerate() {
         let ident = types.allocate(format!("{}Context", pascal(&trigger.name)));
         let guard = image.as_ref().map(|image| guard::words(image, &fragments, index as u16));
@@ -132,14 +125,20 @@ impl Generator<'_> {
             Field { value, min: literal(min), max: literal(max), range, offset: slot_at(at) }
         });
         let fields: Vec<Field> = fields.collect();
-        let counters = schema.counters.iter().zip(fields.len()..).map(|(counter, at)| Counter {
+        let first_timer = fields.len() + schema.counters.len();
+        let bytes = context_bytes(first_timer + timers.len() + guard.len());
+        let mark = |input: Input| {
+            let (from_end, mask) = input.mark();
+            Mark { at: bytes - from_end, mask: if guard.is_empty() { 0 } else { mask } }
+        };
+        let counters = schema.counters.iter().zip(0..).map(|(counter, at)| Counter {
             name: comment(&counter.name),
             ident: setter("rate", &counter.name),
-            offset: slot_at(at),
+            offset: slot_at(fields.len() + usize::from(at)),
             max: counter.max,
+            mark: mark(Input::Counter(at)),
         });
         let counters: Vec<Counter> = counters.collect();
-        let first_timer = fields.len() + counters.len();
         let timers = timers.iter().enumerate().map(|(at, timer)| Timer {
             name: comment(&timer.name),
             ident: setter("active", &timer.name),
@@ -160,7 +159,7 @@ impl Generator<'_> {
             quoted: quoted(&trigger.name),
             ident,
             index,
-            bytes: context_bytes(first_timer + timers.len() + guard.len()),
+            bytes,
             guard: (first_timer + timers.len()..).map(slot_at).zip(guard.iter().copied()).collect(),
             layout_id: made_for.word(),
             fields_mask: if fields.is_empty() {
@@ -168,6 +167,9 @@ impl Generator<'_> {
             } else {
                 u64::MAX >> (64 - fields.len().min(64))
             },
+            seed_mark: mark(Input::Seed),
+            time_mark: mark(Input::Time),
+            player_mark: mark(Input::Player),
             fields,
             counters,
             timers,

@@ -11,6 +11,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::Command;
 
+use cairn_bundle::inputs::Input;
 use cairn_bundle::{guard, slot_names};
 use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
 use cairn_ruleset::contents::Contents;
@@ -100,6 +101,12 @@ fn exchanges(contents: &Contents) -> Vec<Exchange> {
         let made_for =
             MadeFor { counters: 1, timers: 1 + guard.len() as u16, shape }.word().to_le_bytes();
         bytes[layout::MADE_FOR_AT as usize..][..8].copy_from_slice(&made_for);
+        // The drivers call every setter, and each clears its own mark.
+        for input in [Input::Seed, Input::Time, Input::Player, Input::Counter(0)] {
+            let (from_end, mask) = input.mark();
+            let at = bytes.len() - from_end;
+            bytes[at] &= !mask;
+        }
         let name = ["boss", "empty"][trigger];
         let mut line = format!("{name} {now} {seed} {player} {rate} {active}");
         fields.iter().for_each(|value| write!(line, " {value}").unwrap());

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use cairn_cli::output::{self, Format};
-use cairn_ruleset::codegen::{Binding, Language, generate_with, java_with, schema_hash};
+use cairn_ruleset::codegen::{Language, generate, java, schema_hash};
 use cairn_ruleset::contents::Contents;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -20,6 +20,9 @@ const EXAMPLES: &str = "Examples:
   cairn codegen rules/ --lang java --package game --out src/game/Hunt.java
   # exit with 3 if the file is out of date
   cairn codegen rules/ --lang cpp --out include/hunt.hpp --check";
+
+/// Part of the comment on each context that a release before 0.12 generated.
+const EARLIER_DEFAULTS: &str = "time and counters are 0; timers follow their schedules";
 
 /// Generate typed bindings for a rule set's enums, contexts, parameters and outcomes
 #[derive(Debug, clap::Args)]
@@ -57,12 +60,12 @@ enum Lang {
     Java,
 }
 
-fn source(args: &Args, contents: &Contents, binding: Binding) -> Result<String, Failure> {
+fn source(args: &Args, contents: &Contents) -> Result<String, Failure> {
     let language = match args.lang {
         Lang::Java => {
             let file = args.out.as_ref().and_then(|path| path.file_name()?.to_str());
             let class = file.and_then(|file| file.strip_suffix(".java"));
-            return java_with(contents, args.package.as_deref(), class, binding).map_err(|error| {
+            return java(contents, args.package.as_deref(), class).map_err(|error| {
                 Failure::usage(error.to_string()).hint(
                     "use identifiers that are not reserved: --package com.example --out MyGame.java",
                 )
@@ -77,30 +80,37 @@ fn source(args: &Args, contents: &Contents, binding: Binding) -> Result<String, 
         Lang::Csharp => Language::CSharp,
         Lang::Cpp => Language::Cpp,
     };
-    Ok(generate_with(contents, language, binding))
+    Ok(generate(contents, language))
 }
 
-/// Returns whether `found` is what Cairn 0.5 generated for the same declarations as `source`.
-fn is_equivalent_from_0_5(found: &str, source: &str, schema: &str) -> bool {
-    // Generated files do not name their release. These passages changed in 0.6.
+/// Returns whether `found` is what an earlier release generated for the same declarations as `source`.
+fn is_equivalent(found: &str, source: &str, schema: &str) -> bool {
+    // Generated files do not name their release. These passages changed in 0.6, and the last one in 0.12.
     let is_from_0_5 = found.contains("with the hash of the version that is loaded")
         || found.contains("00010000L);")
         || (source.contains("boolean isTyped") && !found.contains("isTyped"));
-    is_from_0_5 && declarations(found, schema) == declarations(source, schema)
+    let is_earlier = is_from_0_5 || found.contains(EARLIER_DEFAULTS);
+    let [found, source] = [found, source].map(|text| declarations(text, schema, !is_from_0_5));
+    let words = |lines: Vec<_>| Vec::from_iter(lines.into_iter().flat_map(str::split_whitespace));
+    is_earlier && words(found) == words(source)
 }
 
 /// Returns the passages that depend on the rules and the options, but not on the release. The schema hash covers
-/// all but the content, whose comments have every name and type except the keys of tables.
-fn declarations<'a>(source: &'a str, schema: &str) -> Vec<&'a str> {
+/// all but counters, timers and the content, whose comments have every name and type except the keys of tables.
+/// Since 0.6, those setters' comments and all of the content's code are stable.
+fn declarations<'a>(source: &'a str, schema: &str, is_since_0_6: bool) -> Vec<&'a str> {
     let (mut all, mut is_content) = (Vec::new(), false);
     for line in source.lines() {
-        is_content |=
-            ["ContentParams", "data table `", "row of `"].iter().any(|one| line.contains(one));
+        let has_any = |passages: &[&str]| passages.iter().any(|one| line.contains(one));
+        is_content |= has_any(&["ContentParams", "data table `", "row of `"]);
         let is_name = ["package ", "namespace ", "public final class "]
             .iter()
             .any(|one| line.starts_with(one));
-        let is_comment = line.trim_start().starts_with('/');
-        if line.contains(schema) || is_name || (is_content && is_comment && line.contains('`')) {
+        let is_stable = match is_since_0_6 {
+            true => is_content || has_any(&["count in the window of", "overriding its schedule"]),
+            false => is_content && line.trim_start().starts_with('/') && line.contains('`'),
+        };
+        if line.contains(schema) || is_name || is_stable {
             all.push(line);
         }
         let key = line.split_once("data table `").and_then(|(_, rest)| {
@@ -130,10 +140,9 @@ struct Report<'a> {
 /// Exit code 3 for invalid rules or an outdated file, 1 for a write error, 2 for an invalid Java name.
 pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let contents = Version::open(&args.rules)?.contents;
-    let earlier = || source(args, &contents, Binding::ByPosition);
-    let source = source(args, &contents, Binding::ByName)?;
+    let source = source(args, &contents)?;
     let schema = schema_hash(&contents).to_string();
-    let mut current = None;
+    let (mut current, mut has_earlier_defaults) = (None, false);
     if let Some(path) = &args.out {
         if args.check {
             // An unreadable file is outdated. Comparing sizes first avoids reading a large unrelated file.
@@ -141,13 +150,12 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
                 .is_ok_and(|m| m.len() <= 2 * source.len() as u64)
                 && std::fs::read_to_string(path).is_ok_and(|found| {
                     // Before 0.10, Go code had other spacing than gofmt's.
-                    let is_same = |text: &str| match args.lang {
-                        Lang::Go => found.split_whitespace().eq(text.split_whitespace()),
-                        _ => found == text,
+                    let is_same = match args.lang {
+                        Lang::Go => found.split_whitespace().eq(source.split_whitespace()),
+                        _ => found == source,
                     };
-                    is_same(&source)
-                        || earlier().is_ok_and(|earlier| is_same(&earlier))
-                        || is_equivalent_from_0_5(&found, &source, &schema)
+                    has_earlier_defaults = found.contains(EARLIER_DEFAULTS);
+                    is_same || is_equivalent(&found, &source, &schema)
                 });
             current = Some(is_current);
         } else {
@@ -167,7 +175,15 @@ pub fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         Format::Table => match (&file, current) {
             (None, _) => output::raw(&source),
             (Some(file), None) => output::line(&format!("{file}: schema {schema}")),
-            (Some(file), Some(true)) => output::line(&format!("{file} is current")),
+            (Some(file), Some(true)) => {
+                output::line(&format!("{file} is current"));
+                if has_earlier_defaults {
+                    output::note(
+                        "  note: an earlier release generated it, so its omitted inputs are 0",
+                    );
+                    output::note("  hint: run the same command without --check");
+                }
+            }
             (Some(file), Some(false)) => {
                 output::line(&format!("{file} is out of date"));
                 output::note("  hint: run the same command without --check");
