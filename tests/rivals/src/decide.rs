@@ -111,7 +111,7 @@ pub fn run() {
             .no_allocation(),
         Contender::new("Cairn, emitted Rust", move |index| {
             let mut out = [0; one::bench_kill::OUT];
-            let header = black_box(one::Header::default());
+            let header = black_box(one::Header { now_ms: 0, seed: 0, player: 0 });
             let context = black_box(&emitted[index % INPUTS]);
             one::bench_kill::eval(&header, context, &one::Params::DEFAULT, &mut out).is_ok()
                 && out[0] & 1 == 1
@@ -146,7 +146,7 @@ pub fn run() {
         .no_allocation(),
         Contender::new("Cairn, emitted Rust", move |index| {
             let mut out = [0; many::bench_kill::OUT];
-            let header = black_box(many::Header::default());
+            let header = black_box(many::Header { now_ms: 0, seed: 0, player: 0 });
             let context = black_box(&emitted[index % INPUTS]);
             let done = many::bench_kill::eval(&header, context, &many::Params::DEFAULT, &mut out);
             let bits = black_box(&out)[..MANY.div_ceil(64)].iter();
