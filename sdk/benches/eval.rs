@@ -7,46 +7,23 @@
 #![expect(clippy::disallowed_methods, reason = "a bench measures real time")]
 
 mod agent;
+#[path = "../tests/support/allocations.rs"]
+mod allocations;
 #[path = "../tests/support/mod.rs"]
 mod support;
 
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
 use std::hint::black_box;
 use std::os::unix::net::UnixListener;
 use std::time::Instant;
 
+use allocations::ALLOCATIONS;
+use cairn_bundle::inputs::InputSet;
 use cairn_ruleset::ir::{
     Audience, BinaryOp, Expr, FragmentDef, On, OnFault, OutcomeDef, Program, RuleDef,
 };
 use cairn_ruleset::rng;
 use cairn_sdk::{Context, Evaluator, Outcome, Pity, Reader};
 use support::{Fixture, Rng, build, generate, image_of};
-
-struct CountingAllocator;
-
-thread_local! {
-    /// Per thread, because a reader's background thread allocates its reports.
-    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
-}
-
-// SAFETY: Every call is passed on unchanged to the system allocator, which upholds the contract;
-// counting touches no memory of the caller.
-unsafe impl GlobalAlloc for CountingAllocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        ALLOCATIONS.set(ALLOCATIONS.get() + 1);
-        // SAFETY: The caller upholds the contract for `layout`.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        // SAFETY: The caller upholds the contract for `pointer` and `layout`.
-        unsafe { System.dealloc(pointer, layout) }
-    }
-}
-
-#[global_allocator]
-static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const ROUNDS: u32 = 12;
 
@@ -139,6 +116,33 @@ fn reporting_overhead(label: &str, program: Program, trigger: &str, calls: u32) 
     );
 }
 
+/// Compares evaluations that draw a seed, or also read the clock, with one that is given both.
+fn omission_overhead() {
+    let mut program = program();
+    let rule = &mut program.fragments[0].rules[0];
+    let has_begun = compare(BinaryOp::Gt, Expr::Now, Expr::Const(0));
+    rule.when = compare(BinaryOp::And, rule.when.clone(), has_begun);
+    let Fixture { version, auto_backend: mut evaluator, .. } = Fixture::new(program);
+    let mut context = support::new_players_context(&version, On::Trigger(0));
+    for field in 0..version.image().fields(0).count() as u16 {
+        context.set(field, 1).expect("a value in range");
+    }
+    let mut contexts = [context.clone(), context.clone(), context];
+    contexts[0].seed(7).now_ms(1).expect("an instant");
+    contexts[1].now_ms(1).expect("an instant");
+    let (mut best, mut outcome) = ([f64::MAX; 3], Outcome::new());
+    for _ in 0..10 {
+        for (best, context) in best.iter_mut().zip(&contexts) {
+            let eval = |_| evaluator.eval(black_box(context), &mut outcome).expect("an outcome");
+            let (nanoseconds, allocations) = measure(100_000, eval);
+            assert!(allocations == 0.0, "an omitted input allocates {allocations} times per call");
+            *best = best.min(nanoseconds);
+        }
+    }
+    report("one rule, added by an omitted seed", (best[1] - best[0], 0.0), Some(20.0));
+    report("one rule, added by an omitted seed and time", (best[2] - best[0], 0.0), None);
+}
+
 /// Compares a version with targeted overrides against the same code without them.
 fn targeting_overhead() {
     let (program, built) = support::targeted::build();
@@ -189,6 +193,7 @@ fn main() {
     assert_no_alloc("eval with a checked context", cost);
     report("one rule, checked context and decoded outcome", cost, None);
 
+    omission_overhead();
     reporting_overhead("one rule", program(), "kill", 100_000);
     reporting_overhead("a boss kill of the example", agent::example(), "boss_kill", 10_000);
     targeting_overhead();
@@ -207,13 +212,19 @@ fn main() {
     assert_no_alloc("param_index", cost);
     report("parameter by name (param_index, param_raw)", cost, None);
 
-    // A table with rolls, a guaranteed entry, soft pities and a nested table.
+    // A table with rolls, a guaranteed entry, soft pities and a nested table. Its conditional entries are left out.
     let mut pity = Pity::new(version);
     let mut drops = Vec::with_capacity(64);
     let cost = measure(1_000_000, |seed| {
         drops.clear();
-        let rolled = version.roll_table(0, seed.into(), 1, &mut pity, &mut drops);
-        black_box(rolled.is_ok());
+        let rolled = version.roll_without_context(
+            0,
+            (seed.into(), 1),
+            InputSet::NONE,
+            &mut pity,
+            &mut drops,
+        );
+        rolled.expect("a roll");
     });
     assert_no_alloc("roll_table", cost);
     report("roll of a table with pity (roll_table)", cost, Some(2_000.0));

@@ -14,9 +14,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use agent::{CHANNEL, activate, example};
 use cairn_ruleset::ir::{BinaryOp, Expr, INSTANT_MAX, Program};
-use cairn_sdk::{Context, On, Outcome, Reader};
+use cairn_sdk::{On, Outcome, Reader};
 use rustix::time::{ClockId, clock_gettime};
-use support::private_dir;
+use support::{new_players_context, private_dir};
 
 const VERSIONS: u64 = 500;
 const FRAME: Duration = Duration::from_micros(16_667);
@@ -69,7 +69,7 @@ fn play(mut reader: Reader) -> [Vec<Duration>; 2] {
         if is_new {
             version = reader.pin();
         }
-        let mut context = Context::new(&version, On::Trigger(0)).expect("a trigger");
+        let mut context = new_players_context(&version, On::Trigger(0));
         for field in 0..version.image().fields(0).count() as u16 {
             // Every range of the example has 1 in it.
             context.set(field, 1).expect("a value in range");

@@ -43,6 +43,10 @@ fn crate_doc_example_works() {
     for [name, text] in quoted.as_chunks().0 {
         context.set_text(name, text).unwrap();
     }
+    let counters = docs.split_once("for counter in [").unwrap().1.split_once(']').unwrap().0;
+    for counter in counters.split('"').skip(1).step_by(2) {
+        context.rate_named(counter, 0).unwrap();
+    }
     context.seed(7).player(1).now_ms(1_700_000_000_000).unwrap();
     let mut outcome = Outcome::new();
     Evaluator::interpreted(&version).unwrap().eval(&context, &mut outcome).unwrap();

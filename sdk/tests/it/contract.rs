@@ -67,7 +67,7 @@ fn missing_file_is_an_error_only_without_an_agent_to_restore_it() {
 }
 
 #[test]
-fn reader_takes_the_scope_of_its_host_only_on_request() {
+fn reader_takes_the_zone_and_the_shard_that_it_omits_from_its_host() {
     let folder = private_dir();
     let state = folder.path();
     let scope = |zone, shard| Scope::new(Some(zone), Some(shard)).unwrap();
@@ -76,7 +76,7 @@ fn reader_takes_the_scope_of_its_host_only_on_request() {
         std::fs::rename(state.join("new"), scope_path(state)).unwrap();
     };
     // The agent starts after this game.
-    let fallback = Version::open_at(0, image_of(&build(&program(2))), host_scope()).unwrap();
+    let fallback = Version::open_at(0, image_of(&build(&program(2))), Scope::default()).unwrap();
     let mut early = Reader::starting_with(fallback, state, CHANNEL).unwrap();
     let record = stage(state, 1, &program(1));
     move_host(&scope("eu", "7"));
@@ -87,7 +87,9 @@ fn reader_takes_the_scope_of_its_host_only_on_request() {
 
     let opened = |scope| Reader::open_at(state, CHANNEL, scope).unwrap().scope().clone();
     assert_eq!(opened(scope(HOST, "9")), scope("eu", "9"));
-    assert_eq!(opened(Scope::default()), Scope::default());
+    assert_eq!(opened(Scope::new(None, Some("9")).unwrap()), scope("eu", "9"));
+    assert_eq!(opened(Scope::new(Some("us"), None).unwrap()), scope("us", "7"));
+    assert_eq!([Scope::default(), host_scope()].map(opened), [(); 2].map(|()| scope("eu", "7")));
 
     move_host(&scope("us", "7"));
     await_change(&mut early);

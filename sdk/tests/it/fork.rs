@@ -1,14 +1,15 @@
 //! Handles in the child of a fork follow or fail, and leave the parent's sessions alone.
 
-use std::io::{ErrorKind, Read as _};
+use std::collections::BTreeSet;
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::net::UnixListener;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use cairn_sdk::Reader;
 use cairn_sdk::events::{Consumer, Event, Publisher, Subscription};
 use cairn_sdk::report::{Activity, Count, Report, socket_path};
+use cairn_sdk::{Reader, fresh_seed};
 
 use crate::reader::{CHANNEL, activate, await_change, program, set_kills};
 use crate::reports::accept;
@@ -69,6 +70,25 @@ fn child_follows_and_reports_as_a_game_of_its_own() {
         let has_read = |one: &Report| one.batch.counts.iter().any(|one| one.kind == Count::READS);
         assert!(child.iter().any(is_closed) && !parent.iter().any(is_closed));
         assert!(parent.iter().any(has_read) && !child.iter().any(has_read));
+    });
+}
+
+#[test]
+fn workers_and_threads_draw_different_seeds() {
+    isolated(|| {
+        let (mut seeds, pipe) = std::io::pipe().unwrap();
+        let draw = || (0..10).for_each(|_| (&pipe).write_all(&fresh_seed().to_le_bytes()).unwrap());
+        // The parent has not drawn before the first round.
+        for _ in 0..2 {
+            in_child((), |()| draw());
+            in_child((), |()| draw());
+            std::thread::scope(|threads| drop(threads.spawn(draw)));
+            draw();
+        }
+        let mut all = [[0; 8]; 80];
+        seeds.read_exact(all.as_flattened_mut()).unwrap();
+        let distinct = BTreeSet::from(all.map(u64::from_le_bytes));
+        assert!(distinct.len() == all.len() && distinct.last() < Some(&(1 << 53)), "{distinct:?}");
     });
 }
 

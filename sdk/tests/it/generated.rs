@@ -43,16 +43,22 @@ fn version(text: &str) -> Arc<Version> {
     Arc::new(Version::open(1, image_of(&build(&program))).unwrap())
 }
 
-/// The bytes that the code generated from a version writes for `kill`.
-fn generated_context(version: &Version) -> Vec<u8> {
-    let mut slots = vec![10, 0];
-    slots.resize(2 + version.image().timer_count(), 0);
-    let fragments: Vec<_> = version.fragments().iter().collect();
-    slots.extend(guard::words(version.image(), &fragments, 0).iter().map(|word| *word as i64));
+/// The bytes that the code generated from a version writes for its first trigger, with only the fields set.
+pub(crate) fn generated_context(version: &Version) -> Vec<u8> {
+    let (image, fragments) = (version.image(), Vec::from_iter(version.fragments()));
+    let words = [slot_names::words(image), guard::words(image, &fragments, 0)].concat();
+    let (counters, timers) = (image.counter_count(), image.timer_count());
+    let slots = image.fields(0).map(|field| field.slot.min).chain(vec![0; counters + timers]);
+    let slots = Vec::from_iter(slots.chain(words.iter().map(|word| *word as i64)));
     let mut bytes = Vec::new();
     context::write(&mut bytes, 0, 0, 0, 0, &slots);
-    let shape = shape("kill", [("level", Type::Int, ""), ("zone", Type::Enum(0), "zone")]);
-    let made_for = MadeFor { counters: 0, timers: slots.len() as u16 - 2, shape };
+    let signature = image.fields(0).map(|field| match field.slot.ty {
+        Type::Enum(of) => (field.name, field.slot.ty, image.enum_name(of).unwrap()),
+        ty => (field.name, ty, ""),
+    });
+    let shape = shape(image.trigger(0).unwrap().name, signature);
+    let made_for =
+        MadeFor { counters: counters as u16, timers: (timers + words.len()) as u16, shape };
     bytes[MADE_FOR_AT as usize..][..8].copy_from_slice(&made_for.word().to_le_bytes());
     bytes
 }

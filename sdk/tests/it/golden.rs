@@ -22,7 +22,7 @@ use cairn_ruleset::upload::{UPLOAD_FORMAT, Upload};
 use cairn_sdk::{Context, Evaluator, On, Outcome, Pity, Scope, Slot, Version, Window};
 use serde::{Deserialize, Serialize};
 
-use crate::support::{Fixture, Rng, build, fill};
+use crate::support::{Fixture, Rng, build, fill, new_players_context};
 
 const BUNDLE: &str = "bundle.cairn";
 const KEY: &str = "publisher.pub";
@@ -148,7 +148,7 @@ fn fields(version: &Version, on: On) -> Vec<(String, Slot)> {
 }
 
 fn context(version: &Arc<Version>, case: &Case) -> Context {
-    let mut context = Context::new(version, resolve_trigger(version, &case.on)).unwrap();
+    let mut context = new_players_context(version, resolve_trigger(version, &case.on));
     for (name, value) in &case.fields {
         context.set_named(name, *value).unwrap();
     }

@@ -10,9 +10,9 @@ use cairn_ruleset::lang::{self, Source};
 use cairn_ruleset::layout::OutShape;
 use cairn_ruleset::loot::{self, Roll};
 use cairn_ruleset::pity::Misses;
-use cairn_sdk::{Context, Error, On, Outcome, Pity, PityError, Slot, Version};
+use cairn_sdk::{Context, Error, Input, On, Outcome, Pity, PityError, Slot, Version};
 
-use crate::support::{Fixture, Rng, build, fill, generate, image_of};
+use crate::support::{Fixture, Rng, build, fill, generate, image_of, roll_unconditional};
 
 /// Returns the item and count of every drop in one evaluation, using only the reference interpreter.
 fn reference_drops(
@@ -146,8 +146,8 @@ loot_table "meat" {
     let mut fixture = Fixture::new(checked.program.unwrap());
     let version = Arc::clone(&fixture.version);
     assert_eq!(version.fragments().len(), 1);
-    let mut rolled = |trigger: &str, by_player: i64| {
-        let mut context = Context::for_trigger(&version, trigger).unwrap();
+    let mut rolled = |by_player: i64| {
+        let mut context = Context::for_trigger(&version, "loot").unwrap();
         context.set_named("by_player", by_player).unwrap().seed(7);
         let mut results = Vec::new();
         for evaluator in [&mut fixture.evaluator, &mut fixture.interpreted] {
@@ -163,12 +163,17 @@ loot_table "meat" {
         assert!(results.iter().all(|dropped| *dropped == results[0]), "{results:?}");
         results.remove(0)
     };
-    assert_eq!(rolled("loot", 1), ["hide", "prime"]);
-    assert_eq!(rolled("loot", 0), ["hide", "isles:Beef_金"]);
-    assert_eq!(rolled("other", 1), ["hide", "isles:Beef_金"]);
-    let direct = version.roll("isles:entities/cow", 7, 1).unwrap();
-    assert_eq!(direct, version.roll("cow", 7, 1).unwrap());
-    assert_eq!(direct.iter().map(|drop| drop.item).collect::<Vec<_>>(), ["hide", "isles:Beef_金"]);
+    assert_eq!(rolled(1), ["hide", "prime"]);
+    assert_eq!(rolled(0), ["hide", "isles:Beef_金"]);
+    let mut other = Context::for_trigger(&version, "other").unwrap();
+    let request = fixture.evaluator.request(other.set(0, 1).unwrap(), "cow", 1);
+    for error in [request.map(drop), version.roll("isles:entities/cow", 7, 1).map(drop)] {
+        let message = error.unwrap_err().to_string();
+        assert!(
+            message.contains("needs `context`") && message.contains("trigger `loot`"),
+            "{message}"
+        );
+    }
 }
 
 #[test]
@@ -187,15 +192,14 @@ fn pity_counters_are_bound_to_version_until_carried() {
     assert!(matches!(error, Error::Pity(PityError::NoEntry { .. })), "{error}");
 
     let mut drops = Vec::new();
-    let other = new.roll_table(0, 1, 1, &mut pity, &mut drops);
+    let other = new.roll_table(1, 1, 1, &mut pity, &mut drops);
     assert!(matches!(other, Err(Error::OtherPity { .. })));
     assert_eq!(pity.iter(&new).count(), 0);
     let mut carried = pity.carry(&old, &new);
     let counters: Vec<_> = carried.iter(&new).collect();
     assert_eq!(counters, [("rare", "gems", 0), ("gems", "ruby", 2)]);
     new.roll_table(1, 1, 1, &mut carried, &mut drops).unwrap();
-    // A roll without a player always starts with zeroed pity counters.
-    assert_eq!(new.roll("gems", 1, 1).unwrap(), new.roll("gems", 1, 1).unwrap());
+    assert!(matches!(new.roll("gems", 1, 1), Err(Error::Omitted { input: Input::Pity, .. })));
     carried.clear();
     assert!(carried.iter(&new).all(|(_, _, misses)| misses == 0));
 }
@@ -210,15 +214,15 @@ fn copied_and_mapped_tables_roll_identically() {
     many.tables.extend(more);
     let [few, many] = [&few, &many].map(|one| Version::open(1, image_of(&build(one))).unwrap());
     let is_in_image = |version: &Version| {
-        let item = version.roll(&first.name, 1, 5).unwrap()[0].item;
+        let item = roll_unconditional(version, &first.name, 1, 5)[0].item;
         version.image().bytes().as_ptr_range().contains(&item.as_ptr())
     };
     assert_eq!([&few, &many].map(is_in_image), [false, true]);
     for table in (0..few.image().table_count() as u16).filter_map(|at| few.image().table(at)) {
         for seed in 0..100 {
             assert_eq!(
-                few.roll(table.name, seed, 5).unwrap(),
-                many.roll(table.name, seed, 5).unwrap()
+                roll_unconditional(&few, table.name, seed, 5),
+                roll_unconditional(&many, table.name, seed, 5)
             );
         }
     }

@@ -1,6 +1,8 @@
 //! The integration tests, in one binary so that dependencies are linked only once.
 
 mod agreement;
+#[path = "../support/allocations.rs"]
+mod allocations;
 mod context;
 mod contract;
 mod decision;
@@ -9,6 +11,8 @@ mod fork;
 mod generated;
 mod golden;
 mod loot;
+mod needs;
+mod omitted;
 mod programs;
 mod reader;
 mod released;

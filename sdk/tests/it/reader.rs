@@ -14,11 +14,13 @@ use cairn_sdk::live::{
     LiveRecord, generation_path, image_path, later_record_path, record_path, word,
 };
 use cairn_sdk::{
-    Agent, Code, Context, Engine, Error, Evaluator, Kills, Outcome, Reader, Scope, Value, Version,
+    Agent, Code, Engine, Error, Evaluator, Kills, Outcome, Reader, Scope, Value, Version,
     code_path, seal_code,
 };
 
-use crate::support::{build, generate, image_of, private_dir, write_private};
+use crate::support::{
+    build, generate, image_of, new_players_context, private_dir, roll_unconditional, write_private,
+};
 
 pub(crate) const CHANNEL: &str = "random/prod";
 
@@ -169,7 +171,7 @@ fn a_reader_follows_and_pins() {
     std::fs::remove_file(image_path(state.path(), &first.image)).unwrap();
     assert_eq!(pinned.param("param_0").unwrap(), value);
     // Each of the three rolls draws one to three entries.
-    assert!((3..=9).contains(&pinned.roll("rare", 7, 3).unwrap().len()));
+    assert!((3..=9).contains(&roll_unconditional(&pinned, "rare", 7, 3).len()));
 
     // A rollback: a new generation with an old digest.
     activate(state.path(), 3, &program(1));
@@ -288,7 +290,7 @@ fn a_state_directory_is_enough_to_evaluate() {
     let on = version.timer("night").unwrap();
     // The outcome must be the same on every back end.
     let outcome = |code: &Code| {
-        let mut context = Context::new(&version, on).unwrap();
+        let mut context = new_players_context(&version, on);
         context.seed(1).now_ms(1_700_000_000_000).unwrap();
         let mut outcome = Outcome::new();
         let mut evaluator = Evaluator::new(&engine, &version, code).unwrap();
@@ -515,7 +517,7 @@ fn pin_keeps_its_version_and_obeys_kill_switches_without_its_parent() {
     let on = version.timer("night").unwrap();
     let fragment = version.fragments().iter().find(|fragment| fragment.on == on).unwrap();
     let (rule, moved) = (&*fragment.rules[0].name, format!("x{}", fragment.name));
-    let (context, mut outcome) = (Context::new(&version, on).unwrap(), Outcome::new());
+    let (context, mut outcome) = (new_players_context(&version, on), Outcome::new());
     for (changes, names) in (1..).zip([vec![rule], vec![], vec![&*moved]]) {
         set_kills(state.path(), &names, 2, changes);
         assert!(pin.tick().unwrap());
@@ -539,7 +541,7 @@ fn a_kill_reaches_evaluators_that_are_never_ticked_and_leaves_the_change_to_the_
     let mut own = Evaluator::interpreted(&version).unwrap();
     let on = version.timer("night").unwrap();
     let fragment = version.fragments().iter().find(|fragment| fragment.on == on).unwrap();
-    let context = Context::new(&version, on).unwrap();
+    let context = new_players_context(&version, on);
     let is_off = |evaluator: &mut Evaluator| {
         let mut outcome = Outcome::new();
         evaluator.eval(&context, &mut outcome).unwrap();

@@ -8,6 +8,7 @@ pub(crate) mod targeted;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairn_bundle::inputs::InputSet;
 use cairn_ruleset::context::ContextView;
 use cairn_ruleset::emit::{self, Built};
 use cairn_ruleset::interp::{self, Fault};
@@ -15,7 +16,9 @@ use cairn_ruleset::ir::{INSTANT_MAX, Program, Slot};
 use cairn_ruleset::manifest::{FragmentKind, Provenance};
 use cairn_ruleset::meta::FragmentMeta;
 use cairn_ruleset::{image, rng};
-use cairn_sdk::{Code, Context, Engine, Error, Evaluator, Scope, Version, chain, seal_code};
+use cairn_sdk::{
+    Code, Context, Drop, Engine, Error, Evaluator, On, Pity, Scope, Version, chain, seal_code,
+};
 
 /// Creates a directory with mode 0700, as the agent does.
 pub(crate) fn private_dir() -> tempfile::TempDir {
@@ -172,6 +175,29 @@ impl Rng {
     }
 }
 
+/// Returns a context whose player and counters are 0.
+pub(crate) fn new_players_context(version: &Arc<Version>, on: On) -> Context {
+    let mut context = Context::new(version, on).expect("a trigger or a timer");
+    for counter in 0..version.image().counter_count() as u16 {
+        context.rate(counter, 0).expect("a counter");
+    }
+    context.player(0);
+    context
+}
+
+/// Rolls a table for a new player, without its conditional entries.
+pub(crate) fn roll_unconditional<'a>(
+    version: &'a Version,
+    table: &str,
+    seed: u64,
+    count: u32,
+) -> Vec<Drop<'a>> {
+    let (table, mut drops) = (version.table(table).expect("a table"), Vec::new());
+    let (roll, pity) = ((seed, count), &mut Pity::new(version));
+    version.roll_without_context(table, roll, InputSet::NONE, pity, &mut drops).expect("a roll");
+    drops
+}
+
 /// Fills a context with values in range.
 pub(crate) fn fill(context: &mut Context, fields: &[Slot], rng: &mut Rng) {
     for (index, slot) in (0u16..).zip(fields) {
@@ -201,10 +227,8 @@ pub(crate) fn compare_backends(fixture: &mut Fixture, contexts: usize, seed: u64
     for (fragment, meta) in (0u16..).zip(version.fragments()) {
         let mut context = Context::new(&version, meta.on).expect("a context");
         let fields: Vec<Slot> = match meta.on {
-            cairn_sdk::On::Trigger(index) => {
-                version.image().fields(index).map(|field| field.slot).collect()
-            }
-            cairn_sdk::On::Timer(_) => Vec::new(),
+            On::Trigger(index) => version.image().fields(index).map(|field| field.slot).collect(),
+            On::Timer(_) => Vec::new(),
         };
         for _ in 0..contexts {
             fill(&mut context, &fields, &mut rng);

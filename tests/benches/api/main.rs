@@ -183,6 +183,9 @@ impl Agent {
     }
 }
 
+/// The counters and the pity that the rules of `boss_kill` read.
+const PLAYER_STATE: &str = r#""counters":{"claims":0,"claims_hourly":0,"boss_runs":0},"pity":{}"#;
+
 /// Returns a game time that advances with each request.
 fn now_ms(seed: usize) -> i64 {
     1_800_000_000_000 + i64::try_from(seed).unwrap_or(0)
@@ -197,7 +200,7 @@ fn request(stream: &mut TcpStream, seed: usize, count: usize) -> Result<()> {
             let now_ms = now_ms(seed);
             format!(
                 "{{\"trigger\":\"boss_kill\",\"seed\":{seed},\"player\":{seed},\"now_ms\":{now_ms},\
-                 \"context\":{{{fields}}}}}"
+                 \"context\":{{{fields}}},{PLAYER_STATE}}}"
             )
         })
         .collect();

@@ -211,6 +211,7 @@ fn the_past_has_the_version_and_the_kills_that_a_game_had() {
             game.tick().unwrap();
             let (version, mut outcome) = (&game.pin(), Outcome::new());
             let mut context = Context::for_trigger(version, "kill").unwrap();
+            context.seed(0).player(0).rate_named("kills", 0).unwrap();
             for (name, value) in [("level", level), ("zone", 0), ("took", 0), ("first", 0)] {
                 context.set_named(name, value).unwrap();
             }

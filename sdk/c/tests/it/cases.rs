@@ -11,7 +11,7 @@ use cairn_ruleset::ir::{Audience, INSTANT_MAX};
 use cairn_ruleset::manifest::Provenance;
 use cairn_ruleset::value::Value;
 use cairn_ruleset::{emit, image, lang, rng};
-use cairn_sdk::{Context, Drop, Evaluator, Kills, Outcome, Pity, Scope, Version};
+use cairn_sdk::{Context, Drop, Evaluator, Kills, Outcome, Pity, Scope, Version, fresh_seed};
 
 use crate::content_cases::{self, Show as _, unescaped};
 use crate::targeting;
@@ -49,12 +49,17 @@ struct Host {
     evaluators: BTreeMap<(String, String), Evaluator>,
 }
 
-/// Any error. The cases require all SDKs to fail, but not with the same message.
-struct Refused;
+/// Any error. The cases require all SDKs to fail, but with the same message only for an omitted input.
+enum Refused {
+    Omitted(String),
+    Other,
+}
 
 impl<E: std::error::Error> From<E> for Refused {
-    fn from(_: E) -> Refused {
-        Refused
+    fn from(error: E) -> Refused {
+        let message = error.to_string().replace("needs the counter `", "needs `");
+        let name = message.split_once("needs `").and_then(|(_, rest)| rest.split_once('`'));
+        name.map_or(Refused::Other, |(name, _)| Refused::Omitted(name.to_owned()))
     }
 }
 
@@ -76,11 +81,25 @@ impl Host {
         Ok(self.evaluators.get_mut(&location).expect("just inserted"))
     }
 
-    fn answer(&mut self, query: &str) -> String {
-        self.try_answer(&Query::parse(query)).unwrap_or_else(|Refused| "refused".to_owned())
+    fn answer(&mut self, line: &str) -> String {
+        let query = Query::parse(line);
+        let (text, seed) = match self.try_answer(&query) {
+            Ok(answer) => answer,
+            Err(Refused::Omitted(name)) => return format!("omitted {name}"),
+            Err(Refused::Other) => return "refused".to_owned(),
+        };
+        let Some(seed) = seed.filter(|_| query.arg("seed").is_none()) else { return text };
+        let is_fresh = self.try_answer(&query).is_ok_and(|(_, next)| next != Some(seed));
+        let is_repeated = self.answer(&format!("{line} seed={seed}")) == text;
+        if is_fresh && is_repeated {
+            "fresh".to_owned()
+        } else {
+            format!("{text} with seed {seed}")
+        }
     }
 
-    fn try_answer(&mut self, query: &Query<'_>) -> Result<String, Refused> {
+    /// Returns the answer, and its seed if it has one.
+    fn try_answer(&mut self, query: &Query<'_>) -> Result<(String, Option<u64>), Refused> {
         let evaluator = self.evaluator_for(query.location.0, query.location.1)?;
         let version = Arc::clone(evaluator.version());
         let mut pity = Pity::new(&version);
@@ -88,47 +107,43 @@ impl Host {
             pity.set(&version, table, entry, *misses)?;
         }
         let id = |name| cairn_sdk::player_id(&unescaped(query.arg(name).unwrap()));
-        match query.kind {
-            "player" => Ok(id("text").to_string()),
+        let text = match query.kind {
+            "player" => Some(id("text").to_string()),
             "param_for" => version
                 .param_for(query.target, id("player"), query.number("now")?)
-                .map(|found| format!("{} variant={}", format_value(&found.value), found.variant))
-                .ok_or(Refused),
+                .map(|found| format!("{} variant={}", format_value(&found.value), found.variant)),
             "value_for" => version
                 .param_cell_for(query.target, id("player"), query.number("now")?)
-                .map(|found| format!("{} variant={}", found.value.show(), found.variant))
-                .ok_or(Refused),
-            "param" => Ok(version
-                .param(query.target)
-                .map_or("none".to_owned(), |value| format_value(&value))),
+                .map(|found| format!("{} variant={}", found.value.show(), found.variant)),
+            "param" => Some(
+                version.param(query.target).map_or("none".to_owned(), |value| format_value(&value)),
+            ),
             "roll" => {
-                let mut drops = Vec::new();
-                if query.arg("on").is_some() {
-                    let context = query.context(&version, query.arg("on").unwrap_or_default())?;
-                    let request =
-                        evaluator.request(&context, query.target, query.number("count")?)?;
+                let (mut drops, count) = (Vec::new(), query.number("count")?);
+                let mut seed = query.number("seed").unwrap_or_else(|_| fresh_seed());
+                if let Some(on) = query.arg("on") {
+                    let context = query.context(&version, on)?;
+                    let request = evaluator.request(&context, query.target, count)?;
                     version.roll_request(&request, &mut pity, &mut drops)?;
+                    seed = request.seed;
+                } else if query.omits_pity() {
+                    drops = version.roll(query.target, seed, count)?;
                 } else {
-                    let (table, seed) = (version.table(query.target)?, query.number("seed")?);
-                    version.roll_table(
-                        table,
-                        seed,
-                        query.number("count")?,
-                        &mut pity,
-                        &mut drops,
-                    )?;
+                    let table = version.table(query.target)?;
+                    version.roll_table(table, seed, count, &mut pity, &mut drops)?;
                 }
-                Ok(format!("loot={}{}", format_drops(&drops), format_pity(&version, &pity)))
+                let text = format!("loot={}{}", format_drops(&drops), format_pity(&version, &pity));
+                return Ok((text, Some(seed)));
             }
             "eval" => {
                 let context = query.context(&version, query.target)?;
                 let mut outcome = Outcome::new();
                 evaluator.eval(&context, &mut outcome)?;
-                Ok(format_outcome(&version, &outcome, &mut pity)?)
+                return Ok((format_outcome(&version, &outcome, &mut pity)?, Some(outcome.seed())));
             }
-            kind => content_cases::answer(&version, kind, query.target, query.args.first())
-                .ok_or(Refused),
-        }
+            kind => content_cases::answer(&version, kind, query.target, query.args.first()),
+        };
+        Ok((text.ok_or(Refused::Other)?, None))
     }
 }
 
@@ -215,7 +230,11 @@ impl<'a> Query<'a> {
     }
 
     fn number<T: std::str::FromStr>(&self, name: &str) -> Result<T, Refused> {
-        self.arg(name).and_then(|text| text.parse().ok()).ok_or(Refused)
+        self.arg(name).and_then(|text| text.parse().ok()).ok_or(Refused::Other)
+    }
+
+    fn omits_pity(&self) -> bool {
+        self.arg("pity") == Some("omitted")
     }
 
     fn context(&self, version: &Arc<Version>, on: &str) -> Result<Context, Refused> {
@@ -224,17 +243,18 @@ impl<'a> Query<'a> {
             None => version.trigger(on)?,
         };
         let mut context = Context::new(version, on)?;
-        context.seed(self.number("seed")?).player(self.number("player")?);
-        context.now_ms(self.number("now")?)?;
+        context.omit_pity(self.omits_pity());
         for (name, value) in &self.args {
             let raw = value.parse().unwrap_or_default();
-            if let Some(counter) = name.strip_prefix("rate.") {
-                context.rate_named(counter, raw)?;
-            } else if let Some(timer) = name.strip_prefix("active.") {
-                context.active_named(timer, raw == 1)?;
-            } else if !["seed", "player", "now", "count", "on"].contains(name) {
-                context.set_named(name, raw)?;
-            }
+            match (*name, name.split_once('.')) {
+                ("count" | "on" | "pity", _) => continue,
+                ("seed", _) => context.seed(self.number(name)?),
+                ("player", _) => context.player(self.number(name)?),
+                ("now", _) => context.now_ms(raw)?,
+                (_, Some(("rate", counter))) => context.rate_named(counter, raw)?,
+                (_, Some(("active", timer))) => context.active_named(timer, raw == 1)?,
+                _ => context.set_named(name, raw)?,
+            };
         }
         Ok(context)
     }
@@ -313,17 +333,17 @@ fn timers() -> Vec<String> {
         1_797_091_199_999,
         1_797_091_200_000,
         1_797_094_800_000,
-        0,
+        1,
         INSTANT_MAX,
         1_767_225_600_000,
         1_767_229_000_000,
     ];
     let queries = instants.iter().enumerate().map(|(at, now)| {
         let extra = match at % 5 {
-            0 => " active.bell=1",
+            0 => " rate.logins=0 active.bell=1",
             1 => " active.night_hunt=0 rate.logins=3",
             2 => " rate.logins=5",
-            _ => "",
+            _ => " rate.logins=0",
         };
         format!("eval login now={now} seed={at} player={}{extra}", at * 7)
     });
@@ -331,7 +351,10 @@ fn timers() -> Vec<String> {
         (0..5).map(|at| format!("eval timer.night_hunt now={} seed={at} player=0", instants[1]));
     let overridden = ["night_hunt", "tide", "bell"].into_iter().flat_map(|timer| {
         [0, 1].map(|active| {
-            format!("eval login now={} seed=1 player=2 active.{timer}={active}", instants[1])
+            format!(
+                "eval login now={} seed=1 player=2 rate.logins=0 active.{timer}={active}",
+                instants[1]
+            )
         })
     });
     queries.chain(on_timer).chain(overridden).collect()
@@ -342,7 +365,10 @@ fn rolls() -> Vec<String> {
     let plain = (0..16_u64).map(|at| {
         let table = ["chest", "gems", "cellar", "Cases:Keller"][at as usize % 4];
         let pity = if at % 8 == 0 { " pity.chest.crown=11" } else { "" };
-        format!("roll {table} seed={} count={}{pity}", at << 59 | at, 1 + at % 5)
+        // At level 1, no conditional entry is eligible.
+        let boss = " on=boss_kill now=1 player=1 level=1 zone=0 first=0 took=0 share=0 born=0";
+        let context = if table == "gems" { "" } else { boss };
+        format!("roll {table} seed={} count={}{pity}{context}", at << 59 | at, 1 + at % 5)
     });
     let plain: Vec<_> = plain.collect();
     let conditional = (0..14).map(|at| {
@@ -369,8 +395,8 @@ fn invalid_queries() -> Vec<String> {
             boss.replace("share=0", "share=1000001")
         ),
         "roll nothing seed=1 count=1".to_owned(),
-        "roll chest seed=1 count=1 pity.chest.crown=1000001".to_owned(),
-        "roll chest seed=1 count=4294967295".to_owned(),
+        "roll vault seed=1 count=1 pity.vault.crown=1000001".to_owned(),
+        "roll gems seed=1 count=4294967295".to_owned(),
         "roll chest seed=1 count=1 on=nobody now=1 player=1".to_owned(),
     ]
     .into()
@@ -407,12 +433,18 @@ fn render_cases() -> String {
         }
         text.push_str("]}");
     }
-    text + "]}\n"
+    // The groups with a subject are written by hand, and come last.
+    let golden = golden();
+    text + &golden[golden.find(",\n{\"subject\"").unwrap()..]
+}
+
+fn golden() -> String {
+    std::fs::read_to_string(folder().join("cases.json")).unwrap()
 }
 
 #[test]
 fn rust_sdk_matches_shared_cases() {
-    let golden = std::fs::read_to_string(folder().join("cases.json")).unwrap();
+    let golden = golden();
     let cases: serde_json::Value = serde_json::from_str(&golden).unwrap();
     let groups = cases["groups"].as_array().unwrap();
     let count: usize = groups.iter().map(|group| group["cases"].as_array().unwrap().len()).sum();
@@ -421,6 +453,22 @@ fn rust_sdk_matches_shared_cases() {
         assert_eq!(golden, actual);
     }
     assert_eq!(golden, render_cases());
+}
+
+#[test]
+fn rust_sdk_gives_the_handwritten_answers() {
+    let cases: serde_json::Value = serde_json::from_str(&golden()).unwrap();
+    let groups = cases["groups"].as_array().unwrap().iter();
+    let groups = Vec::from_iter(groups.filter(|group| group["subject"].is_string()));
+    assert_eq!(groups.len(), 2);
+    for group in groups {
+        let off = group["off"].as_array().unwrap().iter().map(|name| name.as_str().unwrap());
+        let mut host = Host::new(&Vec::from_iter(off));
+        for case in group["cases"].as_array().unwrap() {
+            let ask = case["ask"].as_str().unwrap();
+            assert_eq!(host.answer(ask), case["answer"], "{ask}");
+        }
+    }
 }
 
 #[test]

@@ -1,7 +1,13 @@
 //! Games that miss an override for their host's zone or shard.
 
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::{DirBuilderExt as _, symlink};
+
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
+use cairn_sdk::host::scope_path;
+use cairn_sdk::live::record_paths;
 use cairn_sdk::{Reader, Scope, host_scope};
 
 use super::{await_finding, await_games, cluster_with_baseline, program, publish};
@@ -18,7 +24,17 @@ async fn only_a_missed_override_of_the_host_is_a_warning() -> Result<()> {
         let status = cluster.status(1).await?;
         anyhow::Ok(items(&status["findings"]).iter().any(|one| one["code"] == CODE))
     };
-    let game = eventually(async || open(Scope::default())).await?;
+    eventually(async || open(Scope::default())).await?.close();
+    await_games(&cluster, 1, false).await?;
+    // This game sees all files but the host's scope, so it has none, as with the SDK of 0.11.
+    let (state, view) = (cluster.path("node-1"), cluster.path("view"));
+    fs::DirBuilder::new().mode(0o700).recursive(true).create(view.join("live"))?;
+    let mut files = BTreeSet::from_iter(record_paths(&state, PROD).chain([state.join("images")]));
+    files.extend(fs::read_dir(state.join("live"))?.flatten().map(|entry| entry.path()));
+    for file in files.iter().filter(|file| **file != scope_path(&state)) {
+        symlink(file, view.join(file.strip_prefix(&state)?))?;
+    }
+    let game = Reader::open(&view, PROD)?;
     await_games(&cluster, 1, true).await?;
     let (number, text) = (("int(0, 9)", "1", "2"), ("text", "\"a\"", "\"b\""));
     let cases = [
@@ -40,7 +56,9 @@ async fn only_a_missed_override_of_the_host_is_a_warning() -> Result<()> {
     game.close();
 
     let zone = |name| Scope::new(Some(name), None);
-    for (scope, coins) in [(host_scope(), 2), (zone("eu")?, 2), (zone("us")?, 1)] {
+    for (scope, coins) in
+        [(Scope::default(), 2), (host_scope(), 2), (zone("eu")?, 2), (zone("us")?, 1)]
+    {
         await_games(&cluster, 1, false).await?;
         let game = open(scope)?;
         await_games(&cluster, 1, true).await?;
