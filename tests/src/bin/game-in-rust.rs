@@ -1,13 +1,10 @@
 //! How many monsters come with the next wave?
 
-use std::hash::{BuildHasher, RandomState};
-use std::time::UNIX_EPOCH;
-
-use cairn_sdk::{Context, Outcome, Reader, host_scope};
+use cairn_sdk::{Context, Outcome, Reader};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let games = std::env::var("CAIRN_GAMES")?;
-    let mut rules = Reader::open_at(games.as_ref(), "my_game/dev", host_scope())?;
+    let mut rules = Reader::open(games.as_ref(), "my_game/dev")?;
     let mut outcome = Outcome::new();
 
     // Once a frame:
@@ -16,10 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
     // When a wave starts:
     let mut wave = Context::for_trigger(&version, "wave_start")?;
-    let now_ms = UNIX_EPOCH.elapsed()?.as_millis().try_into()?;
-    // Any random number will do.
-    let seed = RandomState::new().hash_one(now_ms);
-    wave.set_named("players", 4)?.seed(seed).player(1).now_ms(now_ms)?;
+    wave.set_named("players", 4)?.player(1);
     rules.evaluator()?.eval(&wave, &mut outcome)?;
     for answer in outcome.emitted(&version) {
         for (name, value) in answer.payload() {

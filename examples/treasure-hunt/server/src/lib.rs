@@ -14,7 +14,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result};
-use cairn_sdk::{HOST, Reader, Scope, Version};
+use cairn_sdk::{Reader, Scope, Version};
 
 /// An example game server for the treasure hunt.
 #[derive(Clone, Debug, clap::Parser)]
@@ -52,7 +52,7 @@ pub fn run(
     ready: impl FnOnce(SocketAddr),
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> Result<()> {
-    let scope = Scope::new(settings.zone.as_deref().or(Some(HOST)), Some(HOST))?;
+    let scope = Scope::new(settings.zone.as_deref(), None)?;
     let rules = match &settings.bundle {
         None => Reader::open_at(&settings.games, &settings.channel, scope)?,
         Some(file) => Reader::starting_with(

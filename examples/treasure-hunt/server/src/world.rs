@@ -29,7 +29,7 @@ struct Player {
     windows: BTreeMap<String, Window>,
     /// Pity counters by table and entry, including any that the live version does not know.
     misses: Vec<(String, String, u64)>,
-    /// Number of actions so far. Together with the player id, it seeds all random draws.
+    /// Number of actions so far. Together with the player id, it identifies an action.
     actions: u64,
 }
 
@@ -150,15 +150,14 @@ impl World {
                 .replace('\n', " "));
         }
         let on = version.trigger(action)?;
-        let seed = id << 32 | player.actions;
+        let action_id = id << 32 | player.actions;
         player.actions += 1;
         let mut context = Context::new(&version, on)?;
-        context.seed(seed).player(id).now_ms(now_ms)?;
-        fill_fields(&mut context, &self.built_for, action, player, seed)?;
+        context.player(id);
+        fill_fields(&mut context, &self.built_for, action, player, action_id)?;
         for counter in version.image().counters() {
-            if let Some(window) = player.windows.get_mut(&counter.name) {
-                context.rate_named(&counter.name, window.count(now_ms))?;
-            }
+            let window = player.windows.get_mut(&counter.name);
+            context.rate_named(&counter.name, window.map_or(0, |window| window.count(now_ms)))?;
         }
         self.rules.evaluator()?.eval(&context, &mut self.outcome)?;
         update_counters(player, &version, on, now_ms);
@@ -186,7 +185,7 @@ impl World {
             // A rule only marks an outcome as a broadcast; the game must publish it.
             if let (Audience::Cluster, Some(events)) = (emitted.audience, &self.events) {
                 self.dropped_events +=
-                    u64::from(events.try_send(event(&emitted, &self.boot_id, seed)).is_err());
+                    u64::from(events.try_send(event(&emitted, &self.boot_id, action_id)).is_err());
             }
         }
         let missed = pity.iter(&version).filter(|(_, _, misses)| *misses > 0);
@@ -264,7 +263,7 @@ fn update_counters(player: &mut Player, version: &Version, on: On, now_ms: i64) 
     }
 }
 
-fn event(emitted: &Emitted<'_>, boot_id: &str, seed: u64) -> Event {
+fn event(emitted: &Emitted<'_>, boot_id: &str, action_id: u64) -> Event {
     let payload = emitted.payload().map(|(name, value)| {
         let value = match value {
             Value::Bool(value) => json!(value),
@@ -277,6 +276,6 @@ fn event(emitted: &Emitted<'_>, boot_id: &str, seed: u64) -> Event {
         topic: emitted.name.to_owned(),
         payload: payload.collect::<Map<_, _>>().into(),
         // One rule may broadcast several outcomes.
-        key: format!("{boot_id}-{seed}-{}-{}", emitted.rule, emitted.place.2),
+        key: format!("{boot_id}-{action_id}-{}-{}", emitted.rule, emitted.place.2),
     }
 }
