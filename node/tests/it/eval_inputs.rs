@@ -81,7 +81,9 @@ const CONTEXT: &str = r#"{"level":1,"joined":"2025-01-01T00:00:00Z","kind":"smal
 
 /// Returns the arguments of `roll gift` with a trigger and context, followed by `extra`.
 fn roll_gift_args<'a>(extra: &[&'a str]) -> Vec<&'a str> {
-    [&["roll", "gift", "--trigger", "open", "--context", CONTEXT], extra].concat()
+    let player: &[&str] = if extra.contains(&"--player") { &[] } else { &["--player", "0"] };
+    [&["roll", "gift", "--seed", "0", "--trigger", "open", "--context", CONTEXT], player, extra]
+        .concat()
 }
 
 #[test]
@@ -110,19 +112,25 @@ fn roll_evaluates_conditions_with_time_timers_counters_and_player() {
     }
     let (text, _) = folder.ok(&roll_gift_args(&["--active", "snow=true"]));
     assert!(text.contains("wolf"), "{text}");
-    // Without a trigger the entry is reported as excluded, and flags without effect are rejected.
-    let (_, note) = folder.ok(&["roll", "gift", "--count", "40"]);
-    assert!(note.contains("left out: wolf") && note.contains("--trigger"), "{note}");
+    folder.rejects(&["roll", "gift"], &["needs `context`", "the trigger `open`"]);
+    folder
+        .rejects(&["roll", "gift", "--trigger", "open", "--context", CONTEXT], &["needs `player`"]);
     folder.rejects(
         &["roll", "gift", "--at", "2026-12-20", "--active", "snow=true"],
         &["--at, --active need --trigger", "hint:"],
     );
-    let (json, _) = folder.ok(&["roll", "gift", "-o", "json"]);
+    let (json, _) = folder.ok(&roll_gift_args(&["--active", "snow=false", "-o", "json"]));
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
-    let left_out = serde_json::json!([{"table": "gift", "entry": "wolf", "judged": false}]);
+    let left_out = serde_json::json!([{"table": "gift", "entry": "wolf", "judged": true}]);
     assert_eq!(json["left_out"], left_out);
-    let (_, note) = folder.ok(&["roll", "chest"]);
-    assert_eq!(note, "", "nothing is left out");
+    // Without a seed, the command draws one and names it.
+    let (text, note) = folder.ok(&["roll", "chest", "--count", "40"]);
+    let seed = note.split(' ').nth(1).unwrap();
+    assert_eq!(
+        folder.ok(&["roll", "chest", "--count", "40", "--seed", seed]),
+        (text, String::new())
+    );
+    assert_ne!(folder.ok(&["roll", "chest"]).1, note);
 }
 
 #[test]

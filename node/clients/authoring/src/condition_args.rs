@@ -84,7 +84,9 @@ impl ConditionArgs {
         self.state.add_to(&mut fields);
         let text = request_json(&fields, &[("context", context)])?;
         let request: Request = from_json(text.as_bytes()).map_err(usage_error)?;
-        EvalRequest::try_from(request)
-            .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))
+        let mut request = EvalRequest::try_from(request)
+            .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
+        request.omitted.supply_state();
+        Ok(request)
     }
 }

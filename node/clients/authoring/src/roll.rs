@@ -7,7 +7,8 @@ use cairn_cli::output::{self, Format};
 use cairn_client::escape;
 use cairn_ruleset::value::instant_text;
 use cairn_runtime::live::json::eval_problem;
-use cairn_runtime::live::{Live, RollRequest};
+use cairn_runtime::live::{Caller, Live, RollRequest};
+use cairn_sdk::fresh_seed;
 use cairn_types::bits;
 use cairn_types::body::from_json;
 use cairn_types::exit::Exit;
@@ -16,8 +17,8 @@ use cairn_types::roll::{ExcludedEntry, Request, RollResult};
 use serde_json::{Map, Value};
 
 use super::eval::{
-    CONTEXT_EXAMPLE, PITY_EXAMPLE, disabled_note, instant, join_names, object, pity_table,
-    request_json, usage_error, warn_unknown_pity,
+    CONTEXT_EXAMPLE, PITY_EXAMPLE, disabled_note, instant, join_names, note_seed, object,
+    pity_table, request_json, usage_error, warn_unknown_pity,
 };
 use super::scope_args::ScopeArgs;
 use super::state_args::StateArgs;
@@ -25,13 +26,13 @@ use super::version::Version;
 
 const EXAMPLES: &str = "Examples:
   # roll ten times on the agent's live version
-  cairn roll crypt_rare --seed 7 --count 10
+  cairn roll starter_kit --count 10
   # roll on local sources, without an agent
-  cairn roll crypt_rare --seed 7 --rules rules/
-  # include conditional entries
+  cairn roll starter_kit --seed 7 --rules rules/
+  # roll a table that has conditional entries
   cairn roll crypt_rare --trigger boss_kill --context fight.json --at 2026-12-24
   # start from a player's pity counters
-  cairn roll crypt_rare --pity player.json -o json";
+  cairn roll crypt_rare --trigger boss_kill --context fight.json --pity player.json -o json";
 
 /// Roll a loot table; the same seed always gives the same result
 #[derive(Debug, clap::Args)]
@@ -39,13 +40,13 @@ const EXAMPLES: &str = "Examples:
 pub struct Args {
     /// Loot table, by name or by the game's ID
     table: String,
-    /// Random seed
-    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::seed)]
-    seed: u64,
+    /// Random seed [default: a fresh one]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = bits::seed)]
+    seed: Option<u64>,
     /// Number of rolls
     #[arg(long, value_name = "N", default_value_t = 1, allow_negative_numbers = true)]
     count: u32,
-    /// Trigger for which conditional entries are evaluated; without it they are left out
+    /// Trigger for which conditional entries are evaluated; required if the table has any
     #[arg(long, value_name = "TRIGGER")]
     trigger: Option<String>,
     /// Fields of the trigger: inline JSON, a file, or - for stdin
@@ -90,7 +91,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             shard,
         ],
     )?;
-    let request = request(args)?;
+    let seed = args.seed.unwrap_or_else(fresh_seed);
+    let request = request(args, seed)?;
     let response: Value = match &args.rules {
         Some(dir) => {
             let version = Version::open(dir)?;
@@ -118,15 +120,18 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
             if !result.off.is_empty() {
                 output::note(&disabled_note(&result.off));
             }
+            if args.seed.is_none() {
+                note_seed(seed);
+            }
         }
     }
     Ok(Exit::Ok)
 }
 
-fn request(args: &Args) -> Result<String, Failure> {
+fn request(args: &Args, seed: u64) -> Result<String, Failure> {
     let mut fields = Map::new();
     fields.insert("table".to_owned(), args.table.clone().into());
-    fields.insert("seed".to_owned(), args.seed.into());
+    fields.insert("seed".to_owned(), seed.into());
     fields.insert("count".to_owned(), args.count.into());
     if let Some(trigger) = &args.trigger {
         fields.insert("trigger".to_owned(), trigger.clone().into());
@@ -146,17 +151,19 @@ fn request(args: &Args) -> Result<String, Failure> {
 
 fn roll_local(live: &Live, request: &str) -> Result<Value, Failure> {
     let request: Request = from_json(request.as_bytes()).map_err(usage_error)?;
-    let (table, seed) = (request.table.clone(), request.seed.0);
-    let request = RollRequest::try_from(request)
+    let mut request = RollRequest::try_from(request)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
-    let result: RollResult =
-        live.roll(&request).map_err(|error| usage_error(eval_problem(&error)))?.into();
+    request.inputs.omitted.supply_state();
+    let result: RollResult = live
+        .roll(Caller::Unguarded, &request)
+        .map_err(|error| usage_error(eval_problem(&error)))?
+        .into();
     let mut response = serde_json::json!({
         "ruleset": live.ruleset(),
         "version": live.version(),
         "digest": live.digest(),
-        "table": table,
-        "seed": seed,
+        "table": request.table,
+        "seed": request.inputs.seed,
     });
     let result = serde_json::to_value(result).map_err(|e| Failure::internal(e.to_string()))?;
     if let (Value::Object(response), Value::Object(result)) = (&mut response, result) {

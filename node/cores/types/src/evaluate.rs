@@ -41,26 +41,24 @@ pub struct Request<C = BTreeMap<String, Box<RawValue>>> {
     /// The trigger's fields.
     #[serde(default)]
     pub context: C,
-    #[serde(default)]
-    pub seed: Seed,
+    /// Defaults to a fresh one.
+    pub seed: Option<Seed>,
     /// The player id, from which the rule function `bucket` derives the player's cohort.
-    #[serde(default)]
-    pub player: Player,
+    pub player: Option<Player>,
     /// The zone for parameter overrides. Defaults to the node's; "" means none.
     pub zone: Option<String>,
     /// The shard for parameter overrides, with the same defaults as `zone`.
     pub shard: Option<String>,
     /// Milliseconds since the Unix epoch. Defaults to the node's clock.
     pub now_ms: Option<JsonInt<i64>>,
-    /// Sliding-window counts. Each defaults to 0.
+    /// Sliding-window counts. A rule needs each one that it reads.
     #[serde(default)]
     pub counters: JsonInts,
     /// The timers' active states. Derived from `now_ms` by default.
     #[serde(default)]
     pub active: BTreeMap<String, bool>,
     /// The player's pity counters: misses by table and entry.
-    #[serde(default)]
-    pub pity: BTreeMap<String, JsonInts>,
+    pub pity: Option<BTreeMap<String, JsonInts>>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -121,6 +119,9 @@ pub struct Outcome<P = BTreeMap<String, JsonValue>, S = String> {
     /// Supplied pity counters that this version does not define. They are returned unchanged in `pity`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unknown_pity: Vec<UnknownCounter>,
+    /// The seed that was drawn for a request without one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
 }
 
 /// One outcome of a rule that fired.

@@ -14,22 +14,21 @@ use crate::served::Served;
 #[serde(deny_unknown_fields)]
 pub struct Request {
     pub table: String,
-    #[serde(default)]
-    pub seed: Seed,
+    /// Defaults to a fresh one.
+    pub seed: Option<Seed>,
     /// Number of rolls.
     #[serde(default = "once")]
     pub count: JsonInt<u32>,
-    /// The trigger against which conditional entries are evaluated. Without one, they are excluded.
+    /// The trigger against which conditional entries are evaluated.
     pub trigger: Option<String>,
     /// The trigger's fields.
     #[serde(default)]
     pub context: BTreeMap<String, Box<RawValue>>,
     /// The player id, from which the rule function `bucket` derives the player's cohort.
-    #[serde(default)]
-    pub player: Player,
+    pub player: Option<Player>,
     /// Milliseconds since the Unix epoch. Defaults to the node's clock.
     pub now_ms: Option<JsonInt<i64>>,
-    /// Sliding-window counts. Each defaults to 0.
+    /// Sliding-window counts. A condition needs each one that it reads.
     #[serde(default)]
     pub counters: JsonInts,
     /// The timers' active states. Derived from `now_ms` by default.
@@ -40,8 +39,7 @@ pub struct Request {
     /// The shard for parameter overrides, with the same defaults as `zone`.
     pub shard: Option<String>,
     /// The player's pity counters: misses by table and entry.
-    #[serde(default)]
-    pub pity: BTreeMap<String, JsonInts>,
+    pub pity: Option<BTreeMap<String, JsonInts>>,
 }
 
 fn once() -> JsonInt<u32> {

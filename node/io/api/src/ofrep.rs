@@ -13,17 +13,18 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use cairn_bundle::ir::On;
-use cairn_bundle::rng::name_hash;
 use cairn_bundle::targeting::{Query, player_id};
 use cairn_merkle::Digest;
 use cairn_runtime::live::json::fields;
-use cairn_runtime::live::{EvalError, EvalRequest, Evaluated, Live, Location, ParamInfo, wall_ms};
-use cairn_sdk::Scope;
+use cairn_runtime::live::{
+    EvalError, EvalRequest, Evaluated, Live, Location, Omitted, ParamInfo, wall_ms,
+};
 use cairn_sdk::report::Read;
+use cairn_sdk::{Scope, fresh_seed};
 use cairn_types::bits::{Player, Seed};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
-use cairn_types::evaluate::{Outcome, PityMap};
-use cairn_types::number::JsonInt;
+use cairn_types::evaluate::{Outcome, pity_map};
+use cairn_types::number::{JsonInt, int_map};
 use cairn_types::problem::Problem;
 use cairn_types::query::Path;
 use cairn_types::suggest;
@@ -75,7 +76,15 @@ struct Metadata {
 
 #[derive(Debug, Serialize)]
 struct Flags {
-    flags: Vec<Flag>,
+    flags: Vec<Entry>,
+}
+
+/// One flag of a bulk response.
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum Entry {
+    Flag(Flag),
+    Failure(Failure),
 }
 
 /// An OFREP error response.
@@ -98,7 +107,15 @@ impl Failure {
 
     fn from_eval(error: &EvalError) -> Failure {
         let hint = error.hint().map(|hint| format!("; {hint}")).unwrap_or_default();
-        Failure::context(format!("{error}{hint}"))
+        let failure = |hint: &str| Failure::context(format!("{error}{hint}"));
+        match error.field().filter(|_| error.code() == "missing-input").as_deref() {
+            None => failure(&hint),
+            Some(".player") => {
+                Failure { error_code: "TARGETING_KEY_MISSING", ..failure("; set `targetingKey`") }
+            }
+            Some(".pity") => failure("; set `cairn.pity`"),
+            Some(_) => failure("; set it in `cairn.counters`"),
+        }
     }
 
     fn from_problem(problem: &Problem) -> Failure {
@@ -142,16 +159,11 @@ impl FlagContext {
             .map_err(|problem| problem.hint("set `cairn.channel` in the context"))
             .and_then(|channel| caller.check(channel).and_then(|()| api.live(Some(channel))))
             .map_err(|problem| Failure::from_problem(&problem))?;
-        // Audiences identify a key as the SDKs do. For `bucket` and the seed, negative numbers and UUIDs are hashed
-        // like any text, which keeps existing players in their buckets.
-        let (player, audience_id) =
-            match (text("targetingKey")?, attribute(&attributes, "cairn.player")?) {
-                (_, Some(Player(player))) => (player, None),
-                (Some(key), None) => {
-                    (key.parse().unwrap_or(name_hash(&key)), Some(player_id(&key)))
-                }
-                (None, None) => (0, None),
-            };
+        let key = text("targetingKey")?.filter(|key| !key.is_empty());
+        let player = attribute(&attributes, "cairn.player")?.map(|Player(player)| player);
+        let player = player.or(key.as_deref().map(player_id));
+        let seed = attribute(&attributes, "cairn.seed")?.map(|Seed(seed)| seed);
+        let pity = attribute(&attributes, "cairn.pity")?.map(pity_map);
         let now_ms: Option<JsonInt<u64>> = attribute(&attributes, "cairn.now_ms")?;
         let mut now_ms = now_ms.map(|JsonInt(now)| i64::try_from(now).unwrap_or(i64::MAX));
         if !live.image().targeting().is_empty() {
@@ -159,10 +171,18 @@ impl FlagContext {
                 targeting::time(now_ms).map_err(|problem| Failure::context(problem.to_string()))?;
         }
         let request = EvalRequest {
-            player,
-            audience_id,
+            omitted: Omitted {
+                seed: seed.is_none(),
+                player: player.is_none(),
+                pity: pity.is_none(),
+                counters: true,
+            },
+            player: player.unwrap_or(0),
             // Seeding with the player varies random draws between players, but keeps each flag stable.
-            seed: attribute(&attributes, "cairn.seed")?.map_or(player, |Seed(seed)| seed),
+            seed: seed.or(player).unwrap_or_else(fresh_seed),
+            loot_seed: (seed.is_none() && player.is_some()).then(fresh_seed),
+            counters: attribute(&attributes, "cairn.counters")?.map(int_map).unwrap_or_default(),
+            pity: pity.unwrap_or_default(),
             // One time for all flags of a response.
             now_ms: Some(now_ms.unwrap_or_else(wall_ms)),
             location: Location { zone: text("cairn.zone")?, shard: text("cairn.shard")? },
@@ -172,12 +192,8 @@ impl FlagContext {
     }
 
     fn query<'a>(&self, scope: &'a Scope) -> Query<'a> {
-        let EvalRequest { player, audience_id, now_ms, .. } = self.request;
-        Query {
-            scope,
-            player: audience_id.unwrap_or(player),
-            now_ms: now_ms.unwrap_or_else(wall_ms),
-        }
+        let EvalRequest { player, now_ms, .. } = self.request;
+        Query { scope, player, now_ms: now_ms.unwrap_or_else(wall_ms) }
     }
 
     /// Returns the attributes that are fields of the trigger.
@@ -187,10 +203,14 @@ impl FlagContext {
         live.image().fields(trigger).filter_map(|field| lookup(field.name)).collect()
     }
 
-    fn request(&self, live: &Live, on: On) -> Result<EvalRequest, Failure> {
+    /// Builds the request for a trigger. Without `has_loot`, the flag is only whether a rule fires.
+    fn request(&self, live: &Live, on: On, has_loot: bool) -> Result<EvalRequest, Failure> {
         let context = fields("context", &self.trigger_fields(live, on))
             .map_err(|(field, reason)| Failure::context(format!("{field}: {reason}")))?;
-        Ok(EvalRequest { context, ..self.request.clone() })
+        let mut request = EvalRequest { context, ..self.request.clone() };
+        request.omitted.pity &= has_loot;
+        request.loot_seed = request.loot_seed.filter(|_| has_loot);
+        Ok(request)
     }
 }
 
@@ -225,6 +245,7 @@ pub async fn single(
         let is_missing = matches!(&flag, Err(failure) if failure.status == StatusCode::NOT_FOUND);
         let name = key.strip_suffix(OUTCOMES).unwrap_or(&key);
         live.count_read(Read::Param, name, (!is_missing).then_some(()));
+        crate::note_read(&live, &headers, Read::Param, &key);
         flag
     };
     match result.await {
@@ -297,14 +318,15 @@ fn rule_flag(live: &Live, key: &str, ctx: &FlagContext) -> Result<Flag, Failure>
         [fragment.name.as_str(), name].into_iter().any(|name| live.kills().contains(name));
     let evaluated = match is_disabled {
         true => Evaluated {
+            seed: None,
             fired: Vec::new(),
             disabled: vec![name],
             outcomes: Vec::new(),
-            pity: PityMap::new(),
+            pity: ctx.request.pity.clone(),
             unknown_pity: Vec::new(),
         },
         false => {
-            let request = ctx.request(live, fragment.on)?;
+            let request = ctx.request(live, fragment.on, name != key)?;
             let request = EvalRequest { rule: Some(name.to_owned()), ..request };
             let result = live.evaluate(&[request]).into_iter().next();
             let result = result
@@ -330,12 +352,12 @@ fn reason(is_disabled: bool, fires: bool) -> (&'static str, String) {
     }
 }
 
-fn flags(live: &Live, scope: &Scope, ctx: &FlagContext) -> Vec<Flag> {
+fn flags(live: &Live, scope: &Scope, ctx: &FlagContext) -> Vec<Entry> {
     let metadata = metadata(live);
-    let mut flags: Vec<Flag> = live
+    let mut flags: Vec<Entry> = live
         .params_for(ctx.query(scope))
         .into_iter()
-        .map(|param| param_flag(param, metadata.clone()))
+        .map(|param| Entry::Flag(param_flag(param, metadata.clone())))
         .collect();
     let image = live.image();
     for trigger in 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX) {
@@ -348,18 +370,31 @@ fn flags(live: &Live, scope: &Scope, ctx: &FlagContext) -> Vec<Flag> {
             continue;
         }
         // An attribute with a field's name may be unrelated, or meant for another trigger.
-        let Ok(request) = ctx.request(live, on) else { continue };
+        let Ok(request) = ctx.request(live, on, false) else { continue };
         let request = EvalRequest { trigger: Some(info.name.to_owned()), ..request };
-        let Some(Ok(evaluated)) = live.evaluate(&[request]).into_iter().next() else { continue };
+        let Some(Ok((evaluated, errors))) = live.evaluate_partial(request) else { continue };
         for name in rules {
             if image.param_index(name).is_some() || live.content().param(name).is_some() {
+                continue;
+            }
+            if let Some(error) = errors.get(name) {
+                flags.push(Entry::Failure(Failure {
+                    key: name.to_owned(),
+                    ..Failure::from_eval(error)
+                }));
                 continue;
             }
             let has = |names: &[&str]| names.contains(&name);
             let fires = has(&evaluated.fired);
             let (reason, variant) = reason(has(&evaluated.disabled), fires);
             let (key, value) = (name.to_owned(), FlagValue::Fired(fires));
-            flags.push(Flag { key, value, reason, variant, metadata: metadata.clone() });
+            flags.push(Entry::Flag(Flag {
+                key,
+                value,
+                reason,
+                variant,
+                metadata: metadata.clone(),
+            }));
         }
     }
     flags

@@ -5,8 +5,8 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::response::{IntoResponse as _, Response};
-use cairn_runtime::live::RollRequest;
 use cairn_runtime::live::json::eval_problem;
+use cairn_runtime::live::{Caller, RollRequest};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
@@ -29,10 +29,14 @@ pub async fn roll(
     let request: Request = from_json(&bytes)?;
     let live = api.live(query.channel())?;
     crate::note_request(&live, &headers);
-    let (table, seed) = (request.table.clone(), request.seed.0);
-    let request = RollRequest::try_from(request).map_err(|(field, reason)| {
+    let mut request = RollRequest::try_from(request).map_err(|(field, reason)| {
         Problem::bad("bad-value", "invalid value", reason).field(field)
     })?;
-    let result = live.roll(&request).map_err(|error| eval_problem(&error))?.into();
+    let caller = crate::caller(&headers);
+    if caller == Caller::Unguarded {
+        request.inputs.omitted.supply_state();
+    }
+    let result = live.roll(caller, &request).map_err(|error| eval_problem(&error))?.into();
+    let (table, seed) = (request.table, request.inputs.seed);
     Ok(Json(RollResponse { served: live.served(), table, seed, result }).into_response())
 }

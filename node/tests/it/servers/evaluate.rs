@@ -78,7 +78,7 @@ struct Case {
 /// Pity miss counts by table and entry.
 type PityMap = BTreeMap<String, BTreeMap<String, u32>>;
 
-fn json_value(program: &Program, slot: &Slot, raw: i64) -> String {
+pub(super) fn json_value(program: &Program, slot: &Slot, raw: i64) -> String {
     match slot.ty {
         Type::Bool => (raw != 0).to_string(),
         Type::Int | Type::Instant => raw.to_string(),

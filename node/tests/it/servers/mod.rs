@@ -23,6 +23,7 @@ mod keys;
 mod kill;
 mod launch;
 mod malformed;
+mod omitted;
 mod openapi;
 mod otlp;
 mod overrides;

@@ -48,12 +48,16 @@ fn every_route_and_response_is_documented() {
     let key = read(&table)["rows"][0][declared["key"].as_str().unwrap()].to_string();
     let row = format!("{table}/{}", key.trim_matches('"'));
     let file = format!("/v1/files/{}", read("/v1/files")["files"][0]["path"].as_str().unwrap());
-    let kill = json!({"trigger": "boss_kill", "seed": "7", "player": 1, "context": {
+    let counters = json!({"claims": 0, "claims_hourly": 0, "boss_runs": 0});
+    let kill = json!({"trigger": "boss_kill", "player": "1", "counters": counters, "pity": {}, "context": {
         "level": 50, "zone": "crypt", "boss": "lich", "role": "mage", "party": 2, "took": "90s",
         "deaths": 0, "first": true, "weather": "clear"
     }});
     let batch = json!({"requests": [&kill, {"trigger": "boss_kill"}]}).to_string();
     let event = json!({"topic": "raid", "payload": {"up": true}, "key": {"scope": "raid", "n": 1}});
+    let mut roll = kill.clone();
+    (roll["table"], roll["count"]) = ("crypt_rare".into(), 9.into());
+    let roll = roll.to_string();
     let hunt = "/v1/channels/treasure_hunt/dev";
     let flags = json!({"context": kill["context"]}).to_string();
     let preview = json!({"digest": digest, "timeout_ms": 10_000, "amounts": true}).to_string();
@@ -70,7 +74,7 @@ fn every_route_and_response_is_documented() {
         ("GET", "/v1/files/{path}", &file, "", 200),
         ("POST", "/v1/evaluate", "/v1/evaluate", &batch, 200),
         ("POST", "/v1/evaluate", "/v1/evaluate", "{", 400),
-        ("POST", "/v1/roll", "/v1/roll", r#"{"table":"crypt_rare","seed":3,"count":9}"#, 200),
+        ("POST", "/v1/roll", "/v1/roll", &roll, 200),
         ("POST", "/v1/events", "/v1/events", &event.to_string(), 201),
         ("GET", "/v1/events", "/v1/events?consumer=game", "", 200),
         ("POST", "/v1/events/batch", "/v1/events/batch", r#"{"events":[{"topic":"t"}]}"#, 201),

@@ -82,7 +82,7 @@ fn check_case(dev: &Server, words: &str, answer: &str) -> Value {
 }
 
 #[test]
-fn an_audience_does_not_move_openfeature_keys_to_other_buckets() {
+fn a_targeting_key_is_the_same_player_as_in_the_sdks() {
     let (home, rules) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let source = format!(
         r#"{TICKING}
@@ -107,8 +107,8 @@ rule "split" {{
     .map(|context| {
         flags(&dev, "/split.outcomes", &context)["value"]["outcomes"][0]["payload"].take()
     });
-    assert_eq!(key, json!({"part": hashed["part"], "listed": true}));
-    assert_ne!(key["part"], folded["part"]);
+    assert_eq!(key, json!({"part": folded["part"], "listed": true}));
+    assert_ne!(key["part"], hashed["part"]);
 }
 
 #[test]

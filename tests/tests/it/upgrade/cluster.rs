@@ -15,7 +15,7 @@ use crate::BINARY;
 
 pub(super) const HOSTS: usize = 4;
 /// An evaluation that fires every rule that is enabled.
-pub(super) const REQUEST: &str = r#"{"requests":[{"trigger":"kill","context":{}}]}"#;
+pub(super) const REQUEST: &str = r#"{"requests":[{"trigger":"kill","seed":0,"context":{}}]}"#;
 /// Long enough that only a bug reaches it.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(90);
 

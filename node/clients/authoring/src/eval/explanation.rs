@@ -102,11 +102,12 @@ pub(super) fn run(args: &Args, dir: &Path, format: Format) -> Result<Exit, Failu
     let names: Vec<String> = all.iter().map(|subject| trigger_name(program, subject.on)).collect();
     let clock_ms = wall_ms();
     // Build the request only once, because the context may come from stdin.
-    let text = request_for(args, None, names.first().map(String::as_str))?;
+    let text = request_for(args, args.seed.or(Some(0)), None, names.first().map(String::as_str))?;
     let parsed: Request = from_json(text.as_bytes()).map_err(usage_error)?;
     let mut request: EvalRequest = EvalRequest::try_from(parsed)
         .map_err(|(field, reason)| Failure::usage(format!("{field}: {reason}")))?;
     request.now_ms.get_or_insert(clock_ms);
+    request.omitted.supply_state();
     // Select the first trigger that has all fields of the context.
     let has_all = |subject: &Subject<'_>| {
         let fields = fields(program, subject.on);

@@ -69,12 +69,12 @@ pub struct Args {
     /// Fields of the trigger: inline JSON, a file, or - for stdin
     #[arg(long, value_name = "JSON|FILE", default_value = "{}")]
     context: String,
-    /// Random seed
-    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::seed)]
-    seed: u64,
-    /// Player ID (a 64-bit integer, a UUID or other text)
-    #[arg(long, value_name = "N", default_value_t = 0, allow_negative_numbers = true, value_parser = bits::player)]
-    player: u64,
+    /// Random seed [default: a fresh one; 0 with --explain]
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = bits::seed)]
+    seed: Option<u64>,
+    /// Player ID (a 64-bit integer, a UUID or other text); required if a rule reads `bucket`
+    #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = bits::player)]
+    player: Option<u64>,
     #[command(flatten)]
     scope: ScopeArgs,
     /// Evaluation time: 2026-11-20T20:00:00Z, 2026-11-20 or Unix milliseconds [default: now]
@@ -136,7 +136,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     if let Some(name) = args.rule.as_deref().and_then(|rule| rule.strip_prefix("param.")) {
         return param::run(args, name, format).await;
     }
-    let request = request_for(args, args.rule.as_deref(), args.trigger.as_deref())?;
+    let request = request_for(args, args.seed, args.rule.as_deref(), args.trigger.as_deref())?;
     // Keep the raw JSON, so that numbers lose no precision.
     let response: Box<RawValue> = match &args.rules {
         Some(dir) => {
@@ -150,9 +150,22 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     };
     match format {
         Format::Json => output::line(response.get()),
-        Format::Table => output::line(&show(response.get())),
+        Format::Table => {
+            output::line(&show(response.get()));
+            let parsed = serde_json::from_str::<Results>(response.get());
+            parsed
+                .iter()
+                .flat_map(|all| &all.results)
+                .filter_map(|one| one.seed)
+                .for_each(note_seed);
+        }
     }
     Ok(Exit::Ok)
+}
+
+/// Names a seed that was drawn for the command.
+pub(super) fn note_seed(seed: u64) {
+    output::note(&format!("--seed {seed} repeats this result"));
 }
 
 fn local_response(live: &Live, request: &str) -> Result<Box<RawValue>, Failure> {
@@ -175,9 +188,10 @@ fn local_response(live: &Live, request: &str) -> Result<Box<RawValue>, Failure> 
 /// Evaluates one JSON request in process.
 fn evaluate_local(live: &Live, request: &str) -> Result<Outcome, Problem> {
     let request: Request = from_json(request.as_bytes())?;
-    let request = EvalRequest::try_from(request).map_err(|(field, reason)| {
+    let mut request = EvalRequest::try_from(request).map_err(|(field, reason)| {
         Problem::bad("bad-value", "invalid value", reason).field(field)
     })?;
+    request.omitted.supply_state();
     let mut results = live.evaluate(std::slice::from_ref(&request));
     match results.pop() {
         Some(Ok(evaluated)) => Ok(Outcome::from(evaluated)),
@@ -198,7 +212,12 @@ pub fn usage_error(problem: Problem) -> Failure {
     failure
 }
 
-fn request_for(args: &Args, rule: Option<&str>, trigger: Option<&str>) -> Result<String, Failure> {
+fn request_for(
+    args: &Args,
+    seed: Option<u64>,
+    rule: Option<&str>,
+    trigger: Option<&str>,
+) -> Result<String, Failure> {
     let mut fields = Map::new();
     if let Some(rule) = rule {
         fields.insert("rule".to_owned(), rule.into());
@@ -206,8 +225,8 @@ fn request_for(args: &Args, rule: Option<&str>, trigger: Option<&str>) -> Result
     if let Some(trigger) = trigger {
         fields.insert("trigger".to_owned(), trigger.into());
     }
-    fields.insert("seed".to_owned(), args.seed.into());
-    fields.insert("player".to_owned(), args.player.into());
+    fields.extend(seed.map(|seed| ("seed".to_owned(), seed.into())));
+    fields.extend(args.player.map(|player| ("player".to_owned(), player.into())));
     args.scope.add_to(&mut fields);
     if let Some(at) = args.at {
         fields.insert("now_ms".to_owned(), at.into());

@@ -35,8 +35,9 @@ pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit,
         Some(path) => {
             let live = version::load(path, false)?;
             let now_ms = args.at.filter(|at| *at != 0).unwrap_or_else(now_ms);
-            let query = Query { scope: &args.scope.scope(), player: args.player, now_ms };
-            let has_variant = args.player != 0 || !live.image().targeting().is_empty();
+            let query =
+                Query { scope: &args.scope.scope(), player: args.player.unwrap_or(0), now_ms };
+            let has_variant = args.player.is_some() || !live.image().targeting().is_empty();
             let param = live.param_for(name, query).ok_or_else(|| {
                 Failure::usage(format!("there is no parameter `{name}`"))
                     .hint(suggest::hint(name, live.param_names()))
@@ -59,7 +60,7 @@ pub(super) async fn run(args: &Args, name: &str, format: Format) -> Result<Exit,
                 query.iter().filter_map(|(key, value)| Some((key, escape(value.as_str()?))));
             let mut query: Vec<String> =
                 query.map(|(key, value)| format!("{key}={value}")).collect();
-            query.extend((args.player != 0).then(|| format!("player={}", args.player)));
+            query.extend(args.player.map(|player| format!("player={player}")));
             query.extend(args.at.map(|at| format!("now_ms={at}")));
             let path = format!("/v1/params/{}?{}", escape(name), query.join("&"));
             args.node.client()?.read(&path).await.map_err(suggest_rules)?

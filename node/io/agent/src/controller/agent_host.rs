@@ -13,7 +13,6 @@ use cairn_runtime::live::{EvalRequest, Live, Location};
 use cairn_timers::events::{key, seed};
 use cairn_timers::ledger::Progress;
 use cairn_timers::{Instant, LiveVersion, Skipped, View};
-use cairn_types::evaluate::PityMap;
 use cairn_types::value::JsonValue;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
@@ -112,17 +111,11 @@ struct LootDrop<'a> {
 fn broadcasts(live: &Live, instant: &Instant) -> Result<Vec<Broadcast>, String> {
     let request = EvalRequest {
         trigger: Some(format!("timer.{}", instant.timer)),
-        rule: None,
-        context: BTreeMap::new(),
         seed: seed(&instant.digest, &instant.timer, instant.at_ms),
-        player: 0,
-        audience_id: None,
         // Unscoped, so that the broadcast does not depend on the leader's location.
         location: Location::unscoped(),
         now_ms: Some(instant.at_ms),
-        counters: BTreeMap::new(),
-        active: BTreeMap::new(),
-        pity: PityMap::new(),
+        ..EvalRequest::default()
     };
     let Some(evaluated) = live.fire(request) else {
         return Err("the evaluation returned no result".to_owned());

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use cairn_bundle::inputs::Input;
 use cairn_bundle::limits::MISSES_MAX;
 use cairn_bundle::pity::PityError;
 use cairn_sdk::{ScopeError, Value};
@@ -165,6 +166,11 @@ impl EvalError {
             Sdk::OutOfRange { name, .. } | Sdk::Value { name, .. } | Sdk::Unset { name, .. } => {
                 Some(format!(".context.{name}"))
             }
+            Sdk::Omitted { input: Input::Counter(_), name, .. } => {
+                Some(format!(".counters.{name}"))
+            }
+            Sdk::Omitted { input: Input::Context, .. } => Some(".trigger".to_owned()),
+            Sdk::Omitted { name, .. } => Some(format!(".{name}")),
             _ => None,
         };
         converted

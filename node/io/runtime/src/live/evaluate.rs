@@ -1,14 +1,15 @@
 //! Batch evaluation: many requests on one sandbox, each succeeding or failing independently.
 
+mod context;
+
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use cairn_bundle::ir::{Audience, On, Slot, Type};
-use cairn_bundle::value::{self, ValueError};
-use cairn_sdk::{Context, Evaluator, Value};
+use cairn_bundle::inputs::Input;
+use cairn_bundle::ir::{Audience, On};
+use cairn_sdk::{Context, Evaluator, LootRequest, Value};
 use cairn_types::evaluate::PityMap;
-use cairn_types::number::strip_zero_fraction;
 
 use super::Live;
 use super::error::{EvalError, Hints};
@@ -37,6 +38,25 @@ impl<S> InputValue<S> {
     }
 }
 
+/// The inputs that a client has left out. A rule that needs one fails on a [strict](Live::is_strict) version. The
+/// default is for Cairn's own evaluations, which take the request's values as they are.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Omitted {
+    /// The request's seed was chosen for the client, so the result has it.
+    pub seed: bool,
+    pub player: bool,
+    pub pity: bool,
+    /// The counters that the request does not name. Otherwise they are 0.
+    pub counters: bool,
+}
+
+impl Omitted {
+    /// Supplies the pity and the counters of a new player, as `cairn eval` and `cairn roll` do.
+    pub fn supply_state(&mut self) {
+        (self.pity, self.counters) = (false, false);
+    }
+}
+
 /// A request to evaluate one game event. `S` is the string type of its context.
 #[derive(Debug, Clone, Default)]
 pub struct EvalRequest<S = String> {
@@ -48,22 +68,25 @@ pub struct EvalRequest<S = String> {
     pub context: BTreeMap<S, InputValue<S>>,
     /// Seed for all random draws.
     pub seed: u64,
+    /// Replaces `seed` for the draws of loot tables, including those of their conditions.
+    pub loot_seed: Option<u64>,
     pub player: u64,
-    /// The id for audiences and experiments, if it is not `player`.
-    pub audience_id: Option<u64>,
     pub location: Location,
     /// Milliseconds since the Unix epoch. Defaults to this host's current time.
     pub now_ms: Option<i64>,
-    /// Counters maintained by the caller. Omitted counters are 0.
+    /// Counters maintained by the caller.
     pub counters: BTreeMap<String, u64>,
     /// Overrides of whether timers are active. Omitted timers follow their schedule at `now_ms`.
     pub active: BTreeMap<String, bool>,
     /// The player's pity counters.
     pub pity: PityMap,
+    pub omitted: Omitted,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Evaluated<'a> {
+    /// The seed of the loot, if the client omitted it.
+    pub seed: Option<u64>,
     /// Rules that fired, in order.
     pub fired: Vec<&'a str>,
     /// Requested rules that are disabled by a kill switch.
@@ -96,17 +119,47 @@ pub(super) struct Scratch {
     /// The last request's context. It also caches which timers are active.
     context: Option<(On, Context)>,
     hints: Hints,
+    /// Whether the caller discards the results of the rules whose inputs are omitted.
+    is_tolerant: bool,
 }
+
+/// The result of a trigger, with the error of each rule that lacks an input. The results of those rules are wrong.
+pub type Partial<'a> = (Evaluated<'a>, BTreeMap<&'a str, EvalError>);
 
 impl Live {
     /// Evaluates a batch on one version. Returns one result per request, in order.
     pub fn evaluate(&self, requests: &[EvalRequest]) -> Vec<Result<Evaluated<'_>, EvalError>> {
-        self.evaluate_with(requests, |evaluated| evaluated)
+        self.evaluate_with(Caller::Game, requests, |evaluated| evaluated)
     }
 
     /// Evaluates a timer that this agent fires.
     pub fn fire(&self, request: EvalRequest) -> Option<Result<Evaluated<'_>, EvalError>> {
-        self.evaluate_for(Caller::Timer, &[request], |evaluated| evaluated).pop()
+        self.evaluate_with(Caller::Timer, &[request], |evaluated| evaluated).pop()
+    }
+
+    /// Evaluates a trigger for a client that may want only some of its rules, so their omissions count as no errors.
+    pub fn evaluate_partial(
+        &self,
+        mut request: EvalRequest,
+    ) -> Option<Result<Partial<'_>, EvalError>> {
+        let scratch = Scratch { is_tolerant: true, ..Scratch::default() };
+        let batch = std::slice::from_ref(&request);
+        let evaluated = self.evaluate_in(scratch, Caller::Unguarded, batch, |one| one).pop()?;
+        let (on, needs) =
+            (self.find_trigger(request.trigger.as_ref()?)?, self.loaded.version().needs());
+        let doubtful =
+            self.rules().filter(|(at, ..)| !needs.of_rule(*at).without_defaults().is_empty());
+        let errors = self.loaded.with_sandbox(self.default_scope(), self.kills(), |evaluator| {
+            let mut scratch = Scratch::default();
+            let errors = doubtful.filter(|(_, of, _)| *of == on && self.is_strict);
+            let errors = errors.filter_map(|(_, _, name)| {
+                request.rule = Some(name.to_owned());
+                Some((name, self.evaluate_one(&request, evaluator, &mut scratch).err()?))
+            });
+            errors.collect()
+        });
+        let errors = errors.map_err(|error| EvalError::from_sdk(&error));
+        Some(evaluated.and_then(|evaluated| Ok((evaluated, errors?))))
     }
 
     /// Like [`Live::evaluate`], but passes each result to `finish` immediately. If `finish` encodes the
@@ -114,30 +167,31 @@ impl Live {
     /// time.
     pub fn evaluate_with<'a, S: Borrow<str> + Ord, T>(
         &'a self,
-        requests: &[EvalRequest<S>],
-        finish: impl Fn(Evaluated<'a>) -> T,
-    ) -> Vec<Result<T, EvalError>> {
-        self.evaluate_for(Caller::Game, requests, finish)
-    }
-
-    fn evaluate_for<'a, S: Borrow<str> + Ord, T>(
-        &'a self,
         caller: Caller,
         requests: &[EvalRequest<S>],
-        finish: impl Fn(Evaluated<'a>) -> T,
+        finish: impl FnMut(Evaluated<'a>) -> T,
+    ) -> Vec<Result<T, EvalError>> {
+        self.evaluate_in(Scratch::default(), caller, requests, finish)
+    }
+
+    fn evaluate_in<'a, S: Borrow<str> + Ord, T>(
+        &'a self,
+        mut scratch: Scratch,
+        caller: Caller,
+        requests: &[EvalRequest<S>],
+        mut finish: impl FnMut(Evaluated<'a>) -> T,
     ) -> Vec<Result<T, EvalError>> {
         let (started, mut finishing) = (Instant::now(), Duration::ZERO);
         // Group by location, so that the sandbox switches scope once per location.
         let mut order: Vec<usize> = (0..requests.len()).collect();
         order.sort_by_key(|at| requests.get(*at).map(|request| &request.location));
         let batch = self.with_metering(self.default_scope(), caller, |evaluator| {
-            let mut scratch = Scratch::default();
             let mut results: Vec<_> = requests.iter().map(|_| None).collect();
             for at in order {
                 if let (Some(one), Some(slot)) = (requests.get(at), results.get_mut(at)) {
                     let result = self.evaluate_one(one, evaluator, &mut scratch);
                     let evaluated = Instant::now();
-                    *slot = Some(result.map(&finish));
+                    *slot = Some(result.map(&mut finish));
                     finishing += evaluated.elapsed();
                 }
             }
@@ -165,27 +219,29 @@ impl Live {
         &self,
         request: &EvalRequest<S>,
         evaluator: &mut Evaluator,
-        Scratch { outcome, context, hints }: &mut Scratch,
+        Scratch { outcome, context, hints, is_tolerant }: &mut Scratch,
     ) -> Result<Evaluated<'_>, EvalError> {
-        let on = self.resolve_trigger(hints, request)?;
+        let (on, only_rule) = self.resolve_trigger(hints, request)?;
         let (mut pity, unknown_pity) = self.load_pity(hints, &request.pity)?;
         let context = match context {
-            Some((last, context)) if *last == on => {
-                context.clear();
-                context
-            }
+            Some((last, context)) if *last == on => context.restart(),
             other => &mut other.insert((on, self.new_context(on)?)).1,
         };
         self.fill(hints, (on, context), request, &|_| true)?;
+        context.restrict(only_rule);
+        if *is_tolerant {
+            context.tolerate_omissions(true);
+        }
         let scope = self.scope(&request.location)?;
         evaluator.relocate(&scope);
         evaluator.eval(context, outcome).map_err(|error| EvalError::from_sdk(&error))?;
         let version = self.loaded.version();
         // Names are borrowed from the version, because `outcome` is reused for the next request.
         let selected = |(fragment, rule): (u16, u16)| {
-            let rule =
-                version.fragments().get(usize::from(fragment))?.rules.get(usize::from(rule))?;
-            request.rule.as_ref().is_none_or(|selected| *selected == rule.name).then_some(rule)
+            let meta = version.fragments().get(usize::from(fragment))?;
+            meta.rules
+                .get(usize::from(rule))
+                .filter(|_| only_rule.is_none_or(|only| only == (fragment, rule)))
         };
         let [fired, disabled] = [outcome.fired_raw(), outcome.off_raw()].map(|rules| {
             rules.iter().filter_map(|at| Some(selected(*at)?.name.as_str())).collect()
@@ -196,8 +252,13 @@ impl Live {
             let Some(rule) = selected((fragment, rule)) else { continue };
             let Some(declared) = rule.outcomes.get(usize::from(index)) else { continue };
             let mut drops = Vec::new();
-            if let Some(loot) = &emitted.loot {
-                let rolled = version.roll_request(loot, &mut pity, &mut drops);
+            if let Some(loot) = emitted.loot {
+                let loot = match request.loot_seed {
+                    Some(seed) => self.reseed(loot, seed, evaluator, context),
+                    None => Ok(loot),
+                };
+                let rolled =
+                    loot.and_then(|loot| version.roll_request(&loot, &mut pity, &mut drops));
                 rolled.map_err(|error| EvalError::from_sdk(&error))?;
                 drops.iter().for_each(|drop| self.count_drop(drop));
             }
@@ -212,31 +273,54 @@ impl Live {
             });
         }
         let pity = self.export_pity(&pity, &request.pity);
-        Ok(Evaluated { fired, disabled, outcomes, pity, unknown_pity })
+        let seed = request.omitted.seed.then(|| request.loot_seed.unwrap_or(request.seed));
+        Ok(Evaluated { seed, fired, disabled, outcomes, pity, unknown_pity })
     }
 
-    /// Resolves the trigger or timer of a request.
-    fn resolve_trigger<S>(&self, hints: &Hints, request: &EvalRequest<S>) -> Result<On, EvalError> {
-        let version = self.loaded.version();
-        let of_rule = match &request.rule {
-            None => None,
-            Some(name) => {
-                let rules = version
-                    .fragments()
-                    .iter()
-                    .flat_map(|meta| meta.rules.iter().map(move |rule| (meta, rule)));
-                let found = rules.clone().find(|(_, rule)| rule.name == *name);
-                let (meta, _) = found.ok_or_else(|| {
-                    let known = rules.map(|(_, rule)| rule.name.as_str());
-                    EvalError::unknown(hints, "unknown-rule", "rule", name, known).at(".rule")
-                })?;
-                Some(meta.on)
-            }
+    /// Returns a rule's request for loot as an evaluation with `seed` makes it, except for the number of rolls.
+    fn reseed<'a>(
+        &self,
+        loot: LootRequest<'a>,
+        seed: u64,
+        evaluator: &'a mut Evaluator,
+        context: &mut Context,
+    ) -> cairn_sdk::Result<LootRequest<'a>> {
+        let has_conditions =
+            self.loaded.version().needs().of_table(loot.table).contains(Input::Context);
+        let masks = match self.image().table(loot.table).filter(|_| has_conditions) {
+            Some(table) => evaluator.request(context.seed(seed), table.name, loot.count)?.masks,
+            None => loot.masks,
         };
-        let Some(name) = &request.trigger else {
-            return of_rule.ok_or_else(EvalError::missing_trigger);
+        Ok(LootRequest { seed, masks, ..loot })
+    }
+
+    /// Returns each rule's fragment and index, its trigger or timer, and its name.
+    fn rules(&self) -> impl Iterator<Item = ((u16, u16), On, &str)> + Clone {
+        self.fragments().iter().zip(0..).flat_map(|(meta, fragment)| {
+            let rules = meta.rules.iter().zip(0..);
+            rules.map(move |(rule, index)| ((fragment, index), meta.on, rule.name.as_str()))
+        })
+    }
+
+    /// Resolves the trigger or timer of a request, and its rule.
+    fn resolve_trigger<S>(
+        &self,
+        hints: &Hints,
+        request: &EvalRequest<S>,
+    ) -> Result<(On, Option<(u16, u16)>), EvalError> {
+        let rule = request.rule.as_deref().map(|name| {
+            self.rules().find(|(_, _, known)| *known == name).ok_or_else(|| {
+                let known = self.rules().map(|(_, _, known)| known);
+                EvalError::unknown(hints, "unknown-rule", "rule", name, known).at(".rule")
+            })
+        });
+        let rule = rule.transpose()?;
+        let on = match (&request.trigger, rule) {
+            (Some(name), _) => self.trigger(hints, name)?,
+            (None, Some((_, on, _))) => on,
+            (None, None) => return Err(EvalError::missing_trigger()),
         };
-        self.trigger(hints, name)
+        Ok((on, rule.map(|(at, ..)| at)))
     }
 
     /// Looks up a trigger by name. Timers are named `timer.<name>`, as in rule sources.
@@ -253,155 +337,6 @@ impl Live {
             let triggers = 0..u16::try_from(image.trigger_count()).unwrap_or(u16::MAX);
             let known = triggers.filter_map(|at| image.trigger(at)).map(|trigger| trigger.name);
             EvalError::unknown(hints, "unknown-trigger", "trigger", name, known).at(".trigger")
-        })
-    }
-
-    fn new_context(&self, on: On) -> Result<Context, EvalError> {
-        Context::new(self.loaded.version(), on).map_err(|error| EvalError::from_sdk(&error))
-    }
-
-    /// Builds a request's context. Fields for which `reads` is false default to their minimum.
-    pub fn partial_context(
-        &self,
-        on: On,
-        request: &EvalRequest,
-        reads: &dyn Fn(u16) -> bool,
-    ) -> Result<Context, EvalError> {
-        let mut context = self.new_context(on)?;
-        self.fill(&Hints::default(), (on, &mut context), request, reads)?;
-        Ok(context)
-    }
-
-    fn fill<S: Borrow<str> + Ord>(
-        &self,
-        hints: &Hints,
-        (on, context): (On, &mut Context),
-        request: &EvalRequest<S>,
-        reads: &dyn Fn(u16) -> bool,
-    ) -> Result<(), EvalError> {
-        let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
-        let image = self.image();
-        context.seed(request.seed).player(request.player).audience_id(request.audience_id);
-        // Collect all errors, so that the caller can fix them in one pass.
-        let mut errors = Vec::new();
-        let fields: Vec<_> = match on {
-            On::Trigger(index) => image.fields(index).zip(0_u16..).collect(),
-            On::Timer(_) => Vec::new(),
-        };
-        let mut known_count = 0;
-        for (name, input) in &request.context {
-            let (name, input): (&str, _) = (name.borrow(), input.map(S::borrow));
-            let Some((field, index)) = fields.iter().find(|(field, _)| field.name == name) else {
-                let known = fields.iter().map(|(field, _)| field.name);
-                errors.push(
-                    EvalError::unknown(hints, "unknown-field", "field", name, known)
-                        .at(format!(".context.{name}")),
-                );
-                continue;
-            };
-            known_count += 1;
-            let set = self.to_raw(hints, name, &field.slot, input);
-            let set = set.and_then(|raw| context.set(*index, raw).map(drop).map_err(from_sdk));
-            errors.extend(set.err());
-        }
-        if known_count < fields.len() {
-            let mut missing = Vec::new();
-            for (field, slot) in fields {
-                match request.context.contains_key(field.name) {
-                    true => {}
-                    false if reads(slot) => missing.push(field.name),
-                    false => drop(context.set(slot, field.slot.min).map_err(from_sdk)?),
-                }
-            }
-            if !missing.is_empty() {
-                errors.push(EvalError::missing(&missing));
-            }
-        }
-        if let Some(errors) = EvalError::merge(errors) {
-            return Err(errors);
-        }
-        for (name, count) in &request.counters {
-            let count = i64::try_from(*count).unwrap_or(i64::MAX);
-            context.rate_named(name, count).map_err(|_| {
-                let counters = 0..u16::try_from(image.counter_count()).unwrap_or(u16::MAX);
-                let known = counters.filter_map(|at| image.counter_limit(at)).map(|(name, _)| name);
-                EvalError::unknown(hints, "unknown-counter", "counter", name, known)
-                    .at(format!(".counters.{name}"))
-            })?;
-        }
-        for (name, active) in &request.active {
-            context.active_named(name, *active).map_err(|_| {
-                let timers = 0..u16::try_from(image.timer_count()).unwrap_or(u16::MAX);
-                let known = timers.filter_map(|at| image.timer_name(at));
-                EvalError::unknown(hints, "unknown-timer", "timer", name, known)
-                    .at(format!(".active.{name}"))
-            })?;
-        }
-        // Set the time last: it evaluates the schedules of the timers that were not overridden.
-        let now_ms = request.now_ms.unwrap_or_else(wall_ms);
-        context.now_ms(now_ms).map_err(|error| EvalError::from_sdk(&error).at(".now_ms"))?;
-        Ok(())
-    }
-
-    /// Converts a caller's value to its field's raw representation, and checks its range.
-    fn to_raw(
-        &self,
-        hints: &Hints,
-        name: &str,
-        slot: &Slot,
-        input: InputValue<&str>,
-    ) -> Result<i64, EvalError> {
-        let at = |error: EvalError| error.at(format!(".context.{name}"));
-        let expected = match slot.ty {
-            Type::Bool => "true or false",
-            Type::Int => "a whole number",
-            Type::Decimal => "a decimal",
-            Type::Duration => "a duration such as \"90s\"",
-            Type::Instant => {
-                "an instant such as \"2026-11-20T20:00:00Z\", or milliseconds since 1970"
-            }
-            Type::Enum(_) => "the name of an enum value",
-            Type::Symbol => "a symbol",
-        };
-        let text = match (slot.ty, input) {
-            (Type::Bool, InputValue::Bool(value)) => return Ok(i64::from(value)),
-            // Milliseconds must be unquoted. A quoted number is more likely a year, which would be read as
-            // the first seconds of 1970.
-            (Type::Instant, InputValue::Text(text)) if text.parse::<i64>().is_ok() => {
-                return Err(at(EvalError::wrong_type(name, expected, "a number in quotes")));
-            }
-            // Many languages have only floats, so accept a zero fraction, and quotes around 64-bit ids.
-            (Type::Int | Type::Instant, InputValue::Number(text)) => strip_zero_fraction(text),
-            (Type::Int, InputValue::Text(text)) if text.parse::<i64>().is_ok() => text,
-            (Type::Decimal, InputValue::Number(text))
-            | (Type::Decimal | Type::Duration | Type::Instant, InputValue::Text(text))
-            | (Type::Enum(_) | Type::Symbol, InputValue::Text(text)) => text,
-            (_, InputValue::Bool(_)) => {
-                return Err(at(EvalError::wrong_type(name, expected, "true or false")));
-            }
-            (_, InputValue::Number(_)) => {
-                return Err(at(EvalError::wrong_type(name, expected, "a number")));
-            }
-            (_, InputValue::Text(_)) => {
-                return Err(at(EvalError::wrong_type(name, expected, "a string")));
-            }
-        };
-        let in_range = |raw| value::check(slot, raw, self.image()).map(|()| raw);
-        value::parse(slot.ty, text, self.image()).and_then(in_range).map_err(|source| {
-            // Report the range in the field's unit. The context would report raw values.
-            if let ValueError::OutOfRange { value, min, max } = &source {
-                return at(EvalError::out_of_range(name, value, min, max));
-            }
-            let name = name.to_owned();
-            let reason = Box::new(source);
-            let invalid = EvalError::from_sdk(&cairn_sdk::Error::Value { name, reason });
-            match slot.ty {
-                Type::Enum(index) => {
-                    let known: Vec<&str> = self.image().enum_values(index).collect();
-                    invalid.with_suggestion(hints, text, known)
-                }
-                _ => invalid,
-            }
         })
     }
 }

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use cairn_bundle::ir::Audience;
+use cairn_sdk::fresh_seed;
 use cairn_types::evaluate::{
     self, Dropped, Emitted, FieldName, Fields, Outcome, UnknownCounter, pity_map,
 };
@@ -19,7 +20,7 @@ use serde_json::value::RawValue;
 
 use super::input_value::{borrow_input, parse_input};
 use super::{
-    EvalError, EvalRequest, Evaluated, Exclusion, InputValue, Live, Location, RollOutput,
+    EvalError, EvalRequest, Evaluated, Exclusion, InputValue, Live, Location, Omitted, RollOutput,
     RollRequest, UnknownPity,
 };
 
@@ -68,14 +69,20 @@ fn request<S, C>(
         trigger: body.trigger,
         rule: body.rule,
         context,
-        seed: body.seed.0,
-        player: body.player.0,
-        audience_id: None,
+        seed: body.seed.map_or_else(fresh_seed, |seed| seed.0),
+        loot_seed: None,
+        player: body.player.map_or(0, |player| player.0),
+        omitted: Omitted {
+            seed: body.seed.is_none(),
+            player: body.player.is_none(),
+            pity: body.pity.is_none(),
+            counters: true,
+        },
         location: Location { zone: body.zone, shard: body.shard },
         now_ms: body.now_ms.map(|now_ms| now_ms.0),
         counters: number::int_map(body.counters),
         active: body.active,
-        pity: pity_map(body.pity),
+        pity: body.pity.map(pity_map).unwrap_or_default(),
     }
 }
 
@@ -109,8 +116,8 @@ impl<'a> Evaluated<'a> {
         let unknown_pity = self.unknown_pity.into_iter().map(UnknownCounter::from).collect();
         let [fired, off] =
             [self.fired, self.disabled].map(|names| names.into_iter().map(S::from).collect());
-        let pity = self.pity;
-        Outcome { fired, off, outcomes: outcomes.collect(), pity, unknown_pity }
+        let (pity, seed) = (self.pity, self.seed);
+        Outcome { fired, off, outcomes: outcomes.collect(), pity, unknown_pity, seed }
     }
 }
 
@@ -159,19 +166,20 @@ impl TryFrom<roll::Request> for RollRequest {
     type Error = BadValue;
 
     fn try_from(body: roll::Request) -> Result<RollRequest, BadValue> {
-        Ok(RollRequest {
-            table: body.table,
-            seed: body.seed.0,
-            count: body.count.0,
+        let inputs = EvalRequest::try_from(evaluate::Request {
             trigger: body.trigger,
-            context: fields("context", &body.context)?,
-            player: body.player.0,
-            now_ms: body.now_ms.map(|now_ms| now_ms.0),
-            counters: number::int_map(body.counters),
+            rule: None,
+            context: body.context,
+            seed: body.seed,
+            player: body.player,
+            zone: body.zone,
+            shard: body.shard,
+            now_ms: body.now_ms,
+            counters: body.counters,
             active: body.active,
-            pity: pity_map(body.pity),
-            location: Location { zone: body.zone, shard: body.shard },
-        })
+            pity: body.pity,
+        })?;
+        Ok(RollRequest { table: body.table, count: body.count.0, inputs })
     }
 }
 

@@ -93,7 +93,7 @@ mod tests {
     use cairn_ruleset::lang::Source;
 
     use super::*;
-    use crate::live::{EvalRequest, RollRequest};
+    use crate::live::{Caller, EvalRequest, RollRequest};
 
     const RULES: &str = r#"
 ruleset "hunt" {
@@ -159,8 +159,12 @@ rule "dragon" {
         }
         let rolled = |live: &Live, table: &str, trigger: Option<&str>| {
             let (table, trigger) = (table.to_owned(), trigger.map(str::to_owned));
-            let request = RollRequest { table, trigger, count: 1, ..RollRequest::default() };
-            let result = live.roll(&request).unwrap();
+            let request = RollRequest {
+                table,
+                count: 1,
+                inputs: EvalRequest { trigger, ..EvalRequest::default() },
+            };
+            let result = live.roll(Caller::Game, &request).unwrap();
             assert_eq!(result.loot.len(), 1);
             result.disabled
         };

@@ -21,7 +21,8 @@ pub struct EvalSession {
 
 impl EvalSession {
     pub fn new(live: Arc<Live>, scope: Scope) -> EvalSession {
-        EvalSession { inputs: Inputs::new(live.loaded.version()), live, scope }
+        let inputs = Inputs::new(live.loaded.version()).tolerating(!live.is_strict);
+        EvalSession { live, scope, inputs }
     }
 
     pub fn live(&self) -> &Arc<Live> {
@@ -73,7 +74,7 @@ impl EvalSession {
         outbox: &mut Vec<u8>,
     ) -> Result<(), EvalError> {
         let EvalSession { live, scope, inputs } = self;
-        let rolled = live.loaded.with_sandbox(scope, live.kills(), |evaluator| {
+        let rolled = live.with_metering(scope, Caller::Game, |evaluator| {
             let response = (outbox, live.staleness_ms());
             inputs.roll(evaluator, roll, input, response, |drop| live.count_drop(drop))
         });

@@ -1,41 +1,23 @@
 //! Rolling a loot table outside any rule.
 
-use std::collections::BTreeMap;
-
-use cairn_bundle::layout::OutShape;
-use cairn_bundle::loot::{Drop, Gives, Roll, Tables as _};
-use cairn_bundle::rng;
-use cairn_sdk::Kills;
+use cairn_bundle::inputs::{Input, InputSet};
+use cairn_bundle::ir::On;
+use cairn_bundle::loot::{Drop, Gives, Tables as _};
 use cairn_types::evaluate::PityMap;
 
 use super::Live;
 use super::error::{EvalError, Hints};
-use super::evaluate::{EvalRequest, InputValue};
-use super::location::Location;
+use super::evaluate::EvalRequest;
 use super::pity::UnknownPity;
+use super::traffic::Caller;
 
 #[derive(Debug, Clone, Default)]
 pub struct RollRequest {
     /// The table's id in the game, or its name.
     pub table: String,
-    /// Seed for all draws. Equal seeds give equal results.
-    pub seed: u64,
     pub count: u32,
-    /// The trigger for evaluating conditional entries. Without it, they are excluded.
-    pub trigger: Option<String>,
-    /// The trigger's fields.
-    pub context: BTreeMap<String, InputValue>,
-    /// The player id, for conditions that use buckets.
-    pub player: u64,
-    /// Milliseconds since the Unix epoch. Defaults to this host's current time.
-    pub now_ms: Option<i64>,
-    /// Counters maintained by the caller. Omitted counters are 0.
-    pub counters: BTreeMap<String, u64>,
-    /// Overrides of whether timers are active. Omitted timers follow their schedule at `now_ms`.
-    pub active: BTreeMap<String, bool>,
-    /// The player's pity counters.
-    pub pity: PityMap,
-    pub location: Location,
+    /// The seed and the pity, and the trigger with the inputs that decide the conditional entries.
+    pub inputs: EvalRequest,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +68,7 @@ impl ItemDrop {
 impl Live {
     /// Rolls a table. Draws are keyed by the table's name, so a rule that rolls the same table with the same
     /// seed gets different results.
-    pub fn roll(&self, request: &RollRequest) -> Result<RollOutput, EvalError> {
+    pub fn roll(&self, caller: Caller, request: &RollRequest) -> Result<RollOutput, EvalError> {
         let (version, image) = (self.loaded.version(), self.image());
         let Some(table) = image.table_named(&request.table) else {
             let tables = 0..u16::try_from(image.table_count()).unwrap_or(u16::MAX);
@@ -102,45 +84,35 @@ impl Live {
             )
             .at(".table"));
         };
-        let (mut pity, unknown_pity) = self.load_pity(&Hints::default(), &request.pity)?;
-        let mut drops = Vec::new();
-        let eligible = self.eligible(&EvalRequest {
-            trigger: request.trigger.clone(),
-            context: request.context.clone(),
-            seed: request.seed,
-            player: request.player,
-            now_ms: request.now_ms,
-            counters: request.counters.clone(),
-            active: request.active.clone(),
-            location: request.location.clone(),
-            ..EvalRequest::default()
-        })?;
-        let masks = |table: u16| eligible.get(usize::from(table)).map_or(u64::MAX, |one| one.mask);
-        let roll = Roll {
-            table: table.index,
-            count: request.count,
-            seed: request.seed,
-            rule_hash: rng::name_hash(table.name),
-            draw_base: 0,
-            masks: &masks,
+        let (inputs, hints) = (&request.inputs, Hints::default());
+        let (mut pity, unknown_pity) = self.load_pity(&hints, &inputs.pity)?;
+        let on = inputs.trigger.as_deref().map(|name| self.trigger(&hints, name)).transpose()?;
+        let (mut drops, mut eligible) = (Vec::new(), self.unconditional());
+        let rolled = if let Some(on) = on {
+            let context = self.partial_context(on, inputs, &|_| true)?;
+            let rolled = self.with_metering(&*self.scope(&inputs.location)?, caller, |evaluator| {
+                let loot = evaluator.request(&context, &request.table, request.count)?;
+                self.adopt_masks(on, loot.masks, &mut eligible);
+                version.roll_request(&loot, &mut pity, &mut drops)
+            });
+            rolled.flatten()
+        } else {
+            let mut omitted = InputSet::NONE.with(Input::Context);
+            omitted.set(Input::Pity, inputs.omitted.pity);
+            let refused = if self.is_strict { omitted } else { InputSet::NONE };
+            let roll = (inputs.seed, request.count);
+            let rolled =
+                version.roll_without_context(table.index, roll, refused, &mut pity, &mut drops);
+            rolled.map(|()| self.note_roll(caller, table.index, omitted))
         };
-        let rolled = version.roll_with(&roll, &mut pity, &mut drops);
         rolled.map_err(|error| EvalError::from_sdk(&error))?;
         drops.iter().for_each(|drop| self.count_drop(drop));
-        let loot = drops.iter().map(ItemDrop::of).collect();
-        let excluded = self.excluded(table.index, &eligible);
-        let on = request
-            .trigger
-            .as_deref()
-            .map(|trigger| self.trigger(&Hints::default(), trigger))
-            .transpose()?;
-        let disabled = self.disabled_for_table(table.index, on);
         Ok(RollOutput {
-            loot,
-            pity: self.export_pity(&pity, &request.pity),
+            loot: drops.iter().map(ItemDrop::of).collect(),
+            pity: self.export_pity(&pity, &inputs.pity),
             unknown_pity,
-            excluded,
-            disabled,
+            excluded: self.excluded(table.index, &eligible),
+            disabled: self.disabled_for_table(table.index, on),
         })
     }
 
@@ -188,58 +160,53 @@ impl Live {
         found
     }
 
-    /// Returns every table's eligible entries, as computed by the fragments of the request's trigger. Without
-    /// a trigger, or in a table that none of its rules rolls, conditional entries are excluded.
-    pub(crate) fn eligible(&self, request: &EvalRequest) -> Result<Vec<Eligible>, EvalError> {
-        self.eligible_partial(request, &|_| true)
-    }
-
-    /// Returns every table's eligible entries. Trigger fields for which `reads` is false may be omitted.
+    /// Returns every table's eligible entries. Trigger fields for which `reads` is false may be omitted. Without a
+    /// trigger, or in a table whose conditions the trigger does not decide, conditional entries are excluded.
     pub fn eligible_partial(
         &self,
         request: &EvalRequest,
         reads: &dyn Fn(u16) -> bool,
     ) -> Result<Vec<Eligible>, EvalError> {
-        let version = self.loaded.version();
-        let masks = match &request.trigger {
-            Some(trigger) => self.masks_for(trigger, request, reads)?,
-            None => BTreeMap::new(),
-        };
-        let tables = 0..u16::try_from(self.image().table_count()).unwrap_or(u16::MAX);
-        let for_table = |table| match masks.get(&table) {
-            Some(mask) => Eligible { mask: *mask, evaluated: true },
-            None => Eligible { mask: version.unconditional(table), evaluated: false },
-        };
-        Ok(tables.map(for_table).collect())
-    }
-
-    fn masks_for(
-        &self,
-        trigger: &str,
-        request: &EvalRequest,
-        reads: &dyn Fn(u16) -> bool,
-    ) -> Result<BTreeMap<u16, u64>, EvalError> {
-        let version = self.loaded.version();
+        let mut eligible = self.unconditional();
+        let Some(trigger) = &request.trigger else { return Ok(eligible) };
         let on = self.trigger(&Hints::default(), trigger)?;
-        let context = self.partial_context(on, request, reads)?;
-        let from_sdk = |error: cairn_sdk::Error| EvalError::from_sdk(&error);
-        let bytes = context.bytes().map_err(from_sdk)?;
+        let mut context = self.partial_context(on, request, reads)?;
+        context.tolerate_omissions(true);
         let scope = self.scope(&request.location)?;
-        // Entry conditions do not depend on kill switches.
-        let evaluated = self.loaded.with_sandbox(&scope, &Kills::default(), |evaluator| {
-            let mut masks = BTreeMap::new();
-            for fragment in version.fragments_on(on) {
-                let out = evaluator.eval_raw(fragment, bytes)?;
-                let Some(meta) = version.fragments().get(usize::from(fragment)) else { continue };
-                let shape = OutShape::of(meta);
-                for (index, table) in meta.masks.iter().enumerate() {
-                    let at = shape.mask_slot(index) * 8;
-                    let word = out.get(at..at + 8).and_then(|bytes| bytes.try_into().ok());
-                    masks.insert(*table, word.map_or(0, u64::from_le_bytes));
+        let decided = self.loaded.with_sandbox(&scope, self.kills(), |evaluator| {
+            for table in self.decided_tables(on).filter_map(|table| self.image().table(table)) {
+                // A request also decides the nested tables.
+                if eligible.get(usize::from(table.index)).is_some_and(|one| !one.evaluated) {
+                    self.adopt_masks(
+                        on,
+                        evaluator.request(&context, table.name, 1)?.masks,
+                        &mut eligible,
+                    );
                 }
             }
-            Ok(masks)
+            Ok(eligible)
         });
-        evaluated.and_then(|masks| masks).map_err(from_sdk)
+        decided.flatten().map_err(|error| EvalError::from_sdk(&error))
+    }
+
+    /// Returns every table's entries that have no condition.
+    fn unconditional(&self) -> Vec<Eligible> {
+        let tables = (0..=u16::MAX).take(self.image().table_count());
+        let mask = |table| self.loaded.version().unconditional(table);
+        tables.map(|table| Eligible { mask: mask(table), evaluated: false }).collect()
+    }
+
+    /// Returns the tables whose conditions a trigger or timer evaluates.
+    fn decided_tables(&self, on: On) -> impl Iterator<Item = u16> {
+        let fragments = self.fragments().iter().filter(move |meta| meta.on == on);
+        fragments.flat_map(|meta| meta.masks.iter().copied())
+    }
+
+    fn adopt_masks(&self, on: On, masks: &[(u16, u64)], eligible: &mut [Eligible]) {
+        for &(table, mask) in masks {
+            if let Some(one) = eligible.get_mut(usize::from(table)) {
+                *one = Eligible { mask, evaluated: self.decided_tables(on).any(|at| at == table) };
+            }
+        }
     }
 }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use cairn_coordinator::Coordinator;
 use cairn_coordinator::embedded::Embedded;
 use cairn_gossip::{ChannelRecord, Level};
-use cairn_runtime::live::{EvalRequest, InputValue, RollRequest};
+use cairn_runtime::live::{Caller, EvalRequest, InputValue, RollRequest};
 
 use super::interface::event::Request;
 use super::{AddBundleError, AgentHandle, ProposeError, StartError};
@@ -212,12 +212,11 @@ async fn batch_returns_one_result_per_request() {
     assert!(unknown.hint().unwrap().contains("boss_kill"));
     assert_eq!(results[6].as_ref().unwrap(), first);
 
-    let roll = RollRequest { table: "chest".to_owned(), seed: 1, count: 50, ..Default::default() };
-    let drops = live.roll(&roll).unwrap().loot;
-    assert!(drops.iter().all(|drop| drop.item == "gold"));
-    let context = request("50", "crypt").context;
-    let with_context = RollRequest { trigger: Some("boss_kill".to_owned()), context, ..roll };
-    assert!(live.roll(&with_context).unwrap().loot.iter().any(|drop| drop.item == "crown"));
+    let roll = |inputs| {
+        live.roll(Caller::Game, &RollRequest { table: "chest".to_owned(), count: 50, inputs })
+    };
+    assert!(roll(request("5", "crypt")).unwrap().loot.iter().all(|drop| drop.item == "gold"));
+    assert!(roll(request("50", "crypt")).unwrap().loot.iter().any(|drop| drop.item == "crown"));
     fleet.shutdown().await;
 }
 
