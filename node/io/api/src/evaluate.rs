@@ -1,18 +1,25 @@
 //! `POST /v1/evaluate`: many evaluations on one version in one round trip.
 
+use std::ops::Range;
+
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::response::{IntoResponse as _, Response};
+use cairn_runtime::live::Caller;
 use cairn_runtime::live::json::{borrow_request, eval_problem};
 use cairn_types::body::{BODY_BYTES_MAX, from_json};
-use cairn_types::evaluate::{Batch, BatchResponse, Payload, batch_items};
+use cairn_types::evaluate::{Batch, BatchItem, BatchResponse, Payload, batch_items};
 use cairn_types::problem::Problem;
 use cairn_types::query::Query;
+use cairn_types::served::Served;
 use serde::Deserialize;
-use serde_json::value::to_raw_value;
 
 use crate::{Api, body};
+
+/// The room that is reserved for each result.
+const RESULT_BYTES_USUAL: usize = 1_000;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -53,11 +60,15 @@ pub async fn evaluate(
     let count = items.len();
     let live = api.live(query.channel())?;
     crate::note_request(&live, &headers);
+    let caller = crate::caller(&headers);
     let mut slots: Vec<Option<Result<_, Problem>>> = (0..count).map(|_| None).collect();
     let (mut requests, mut indices) = (Vec::with_capacity(count), Vec::with_capacity(count));
     for ((index, request), slot) in items.into_iter().enumerate().zip(&mut slots) {
         match borrow_request(request) {
-            Ok(request) => {
+            Ok(mut request) => {
+                if caller == Caller::Unguarded {
+                    request.omitted.supply_state();
+                }
                 requests.push(request);
                 indices.push(index);
             }
@@ -67,8 +78,12 @@ pub async fn evaluate(
             }
         }
     }
-    let encoded =
-        live.evaluate_with(&requests, |one| to_raw_value(&one.into_body::<Payload<'_>, _>()));
+    let mut json = Vec::with_capacity(count * RESULT_BYTES_USUAL);
+    let encoded = live.evaluate_with(caller, &requests, |one| {
+        let start = json.len();
+        serde_json::to_writer(&mut json, &one.into_body::<Payload<'_>, _>())
+            .map(|()| start..json.len())
+    });
     for (index, result) in indices.into_iter().zip(encoded) {
         let result = result.map_err(|error| {
             let problem = eval_problem(&error);
@@ -77,11 +92,35 @@ pub async fn evaluate(
             problem.field(path)
         });
         if let Some(slot) = slots.get_mut(index) {
-            *slot = Some(result.and_then(|json| json.map_err(|error| unencodable(&error))));
+            *slot = Some(result.and_then(|range| range.map_err(|error| unencodable(&error))));
         }
     }
     let results = batch_items(slots.into_iter().flatten().collect())?;
-    Ok(body::json_response(&BatchResponse { served: live.served(), results }))
+    let response = join(live.served(), results, &json).map_err(|error| unencodable(&error))?;
+    Ok(([(CONTENT_TYPE, HeaderValue::from_static("application/json"))], Body::from(response))
+        .into_response())
+}
+
+/// Encodes a [`BatchResponse`] whose outcomes are ranges of `json`. As `RawValue`s, they would all be parsed again,
+/// which makes a batch a quarter slower.
+fn join(
+    served: Served,
+    results: Vec<BatchItem<Range<usize>>>,
+    json: &[u8],
+) -> serde_json::Result<Vec<u8>> {
+    const END: &[u8] = b"]}";
+    let mut response = Vec::with_capacity(json.len() + results.len() + RESULT_BYTES_USUAL);
+    serde_json::to_writer(&mut response, &BatchResponse::<()> { served, results: Vec::new() })?;
+    response.truncate(response.len() - END.len());
+    for (index, result) in results.into_iter().enumerate() {
+        response.extend((index > 0).then_some(b','));
+        match result {
+            BatchItem::Outcome(range) => response.extend_from_slice(&json[range]),
+            BatchItem::Refused(refusal) => serde_json::to_writer(&mut response, &refusal)?,
+        }
+    }
+    response.extend_from_slice(END);
+    Ok(response)
 }
 
 fn unencodable(error: &serde_json::Error) -> Problem {
