@@ -3,12 +3,11 @@
  * Generated from the library's source; do not edit. See docs/games.md.
  *
  * - A handle serves one thread at a time; concurrent calls are rejected. Open one per evaluating thread.
- *   A thread whose `cairn_begin` another thread replaces before its result gets an error.
  *   After a fork, inherited rules follow the agent; inherited publishers and consumers fail.
  * - Input strings are NUL-terminated UTF-8. The library copies those that it needs later.
  * - The handle owns the memory that a result points to, until the same thread's next call on it, or
  *   until the handle is closed. Copy what you keep.
- *   Results of pinned content are the exception: they stay valid until `cairn_unpin`.
+ *   A `cairn_evaluation` owns its results, and those of pinned content stay valid until `cairn_unpin`.
  * - Publishers and consumers of events document their own rules for threads and results.
  * - An output pointer may be null if the result is not needed.
  * - Once warm, an evaluation allocates nothing and makes no system call.
@@ -23,8 +22,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/** In place of a zone or shard, selects the agent's own. */
+/** In place of a zone or shard, selects the agent's own, as null does. */
 #define CAIRN_HOST "@host"
+
+/** As `misses_count`, omits the player's pity: the call fails if a rule or table needs it. */
+#define CAIRN_NO_MISSES SIZE_MAX
 
 /**
  * The status of a call.
@@ -214,6 +216,13 @@ typedef struct cairn_consumer cairn_consumer;
  * `cairn_pin`, released by `cairn_unpin`. It is immutable, so any number of threads may read it.
  */
 typedef struct cairn_content cairn_content;
+
+/**
+ * An evaluation by name, which owns its inputs and its result. It stays on the version on which it began,
+ * and obeys kill switches. Any thread may use it, but only one at a time, which is not checked. It may
+ * outlive its handle.
+ */
+typedef struct cairn_evaluation cairn_evaluation;
 
 /**
  * Publishes events in order, with batching, idempotency keys and retries. Threads may share it, but
@@ -678,7 +687,7 @@ const char *cairn_error(void);
 
 /**
  * Opens the channel `RULESET/NAME` in an agent's state directory. `zone` and `shard` select parameter
- * overrides: pass `CAIRN_HOST` for the agent's own, or null for none.
+ * overrides: each one that is null or empty is the agent's own.
  * `bundle` is a fallback file shipped with the game, built by
  * `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
  * must already have activated one. A handle serves one thread, so open one per evaluating thread. On
@@ -759,7 +768,18 @@ enum cairn_status cairn_rules_backend(struct cairn_rules *rules, struct cairn_ba
 
 /**
  * Evaluates the rules on the bytes of a generated context (`cairn codegen`). `misses` holds the
- * player's stored pity counters; pass null for none.
+ * player's stored pity counters; null is a new player's. `seed` gets the seed that was used.
+ */
+enum cairn_status cairn_evaluate(struct cairn_rules *rules,
+                                 const uint8_t *context,
+                                 size_t context_bytes,
+                                 const struct cairn_misses *misses,
+                                 size_t misses_count,
+                                 struct cairn_answer *answer,
+                                 uint64_t *seed);
+
+/**
+ * Like `cairn_evaluate`, without returning the seed.
  */
 enum cairn_status cairn_eval(struct cairn_rules *rules,
                              const uint8_t *context,
@@ -769,56 +789,14 @@ enum cairn_status cairn_eval(struct cairn_rules *rules,
                              struct cairn_answer *answer);
 
 /**
- * Begins an evaluation by name, of a trigger or of a timer (`timer.NAME`). `now_ms` is milliseconds
- * since 1970, `seed` seeds the random draws, and `player` identifies the player. Set every field of the
- * trigger next. Unless they are set, timers follow their schedules and counters are 0.
+ * Returns a seed that nobody can predict, for `cairn_roll`. It has 53 bits, and differs between threads
+ * and forked workers.
  */
-enum cairn_status cairn_begin(struct cairn_rules *rules,
-                              const char *on,
-                              int64_t now_ms,
-                              uint64_t seed,
-                              uint64_t player);
+uint64_t cairn_fresh_seed(void);
 
 /**
- * Ends the context of `cairn_begin`, once no result or roll will follow. Only a service with long-lived requests
- * needs it, so that its reads follow new versions again.
- */
-enum cairn_status cairn_end(struct cairn_rules *rules);
-
-/**
- * Sets a field of the current context to a raw value: a decimal times 1,000,000, milliseconds or an enum
- * index.
- */
-enum cairn_status cairn_set(struct cairn_rules *rules,
-                            const char *field,
-                            int64_t raw);
-
-/**
- * Sets a field of the current context from a string: `12`, `1.25`, `true`, `1m30s`, `crypt`.
- */
-enum cairn_status cairn_set_text(struct cairn_rules *rules, const char *field, const char *text);
-
-/**
- * Sets a counter: how often its trigger occurred for the player within its window.
- */
-enum cairn_status cairn_rate(struct cairn_rules *rules, const char *counter, uint32_t count);
-
-/**
- * Sets whether a timer is active, overriding its schedule.
- */
-enum cairn_status cairn_active(struct cairn_rules *rules, const char *timer, bool active);
-
-/**
- * Evaluates the rules on the context started by `cairn_begin`. The context is kept, and can be
- * modified and evaluated again.
- */
-enum cairn_status cairn_decide(struct cairn_rules *rules,
-                               const struct cairn_misses *misses,
-                               size_t misses_count,
-                               struct cairn_answer *answer);
-
-/**
- * Rolls a loot table, by its game id or its name in the rules. Conditional entries are excluded.
+ * Rolls a loot table, by its game id or its name in the rules. Pass `cairn_fresh_seed()` as `seed`. A table
+ * with conditional entries fails: see `cairn_evaluation_roll`.
  */
 enum cairn_status cairn_roll(struct cairn_rules *rules,
                              const char *table,
@@ -829,8 +807,154 @@ enum cairn_status cairn_roll(struct cairn_rules *rules,
                              struct cairn_answer *answer);
 
 /**
- * Rolls a loot table with the seed of the context started by `cairn_begin`, and evaluates
- * conditional entries against that context.
+ * Creates an evaluation, which has not begun. Reuse it: its first use of a version takes microseconds, and
+ * later ones allocate nothing.
+ */
+struct cairn_evaluation *cairn_evaluation_new(void);
+
+/**
+ * Frees an evaluation and its result, and releases its version. Accepts null.
+ */
+void cairn_evaluation_free(struct cairn_evaluation *evaluation);
+
+/**
+ * Begins an evaluation of a trigger or of a timer (`timer.NAME`), on the handle's current version. Set every
+ * field next; all other inputs start omitted. If `rules` is null, an evaluation that has begun before keeps
+ * its version. After a failure, it cannot be set, decided or rolled until it begins again.
+ */
+enum cairn_status cairn_evaluation_begin(struct cairn_evaluation *evaluation,
+                                         struct cairn_rules *rules,
+                                         const char *on);
+
+/**
+ * Returns whether `cairn_evaluation_begin` on this handle would keep the evaluation's version, for a
+ * wrapper that has one evaluation for each version.
+ */
+bool cairn_evaluation_is_current(const struct cairn_evaluation *evaluation,
+                                 struct cairn_rules *rules);
+
+/**
+ * Sets the seed of all draws, to replay an answer. Without it, each decision and roll draws a fresh one.
+ */
+enum cairn_status cairn_evaluation_set_seed(struct cairn_evaluation *evaluation,
+                                            uint64_t seed);
+
+/**
+ * Sets the player. Without one, a rule that reads `bucket` fails the evaluation.
+ */
+enum cairn_status cairn_evaluation_set_player(struct cairn_evaluation *evaluation, uint64_t player);
+
+/**
+ * Sets the time, in milliseconds since 1970. Without it, the evaluation reads the system clock.
+ */
+enum cairn_status cairn_evaluation_set_time(struct cairn_evaluation *evaluation, int64_t now_ms);
+
+/**
+ * Sets a field to a raw value: a decimal times 1,000,000, milliseconds or an enum index.
+ */
+enum cairn_status cairn_evaluation_set(struct cairn_evaluation *evaluation,
+                                       const char *field,
+                                       int64_t raw);
+
+/**
+ * Like `cairn_evaluation_set`, but refuses a decimal field, for C# and Java.
+ */
+enum cairn_status cairn_evaluation_set_int(struct cairn_evaluation *evaluation,
+                                           const char *field,
+                                           int64_t value);
+
+/**
+ * Sets a field from a string: `12`, `1.25`, `true`, `1m30s`, `crypt`.
+ */
+enum cairn_status cairn_evaluation_set_text(struct cairn_evaluation *evaluation,
+                                            const char *field,
+                                            const char *text);
+
+/**
+ * Sets a counter: how often its trigger occurred for the player within its window. Set each counter that a
+ * rule reads, even to 0.
+ */
+enum cairn_status cairn_evaluation_rate(struct cairn_evaluation *evaluation,
+                                        const char *counter,
+                                        uint32_t count);
+
+/**
+ * Sets whether a timer is active, overriding its schedule.
+ */
+enum cairn_status cairn_evaluation_active(struct cairn_evaluation *evaluation,
+                                          const char *timer,
+                                          bool active);
+
+/**
+ * Evaluates the rules. `misses` holds the player's stored pity counters; null is a new player's. `seed`
+ * gets the seed that was used. The answer is valid until the evaluation is next decided, rolled or freed.
+ * The inputs are kept, and can be changed and decided again.
+ */
+enum cairn_status cairn_evaluation_decide(struct cairn_evaluation *evaluation,
+                                          const struct cairn_misses *misses,
+                                          size_t misses_count,
+                                          struct cairn_answer *answer,
+                                          uint64_t *seed);
+
+/**
+ * Rolls a loot table, by its game id or its name in the rules. The evaluation's inputs decide conditional
+ * entries. The other arguments are those of `cairn_evaluation_decide`.
+ */
+enum cairn_status cairn_evaluation_roll(struct cairn_evaluation *evaluation,
+                                        const char *table,
+                                        uint32_t count,
+                                        const struct cairn_misses *misses,
+                                        size_t misses_count,
+                                        struct cairn_answer *answer,
+                                        uint64_t *seed);
+
+/**
+ * Begins the handle's own evaluation, with a seed and a player. `now_ms` is milliseconds since 1970, or 0
+ * for the system clock. Only this thread may continue it, until the next `cairn_begin` or a tick that
+ * changes the rules, so coroutines must not interleave their calls. Prefer a `cairn_evaluation`.
+ */
+enum cairn_status cairn_begin(struct cairn_rules *rules,
+                              const char *on,
+                              int64_t now_ms,
+                              uint64_t seed,
+                              uint64_t player);
+
+/**
+ * Ends the evaluation of `cairn_begin`, once no result or roll will follow. Only a service with long-lived
+ * requests needs it, so that its reads follow new versions again.
+ */
+enum cairn_status cairn_end(struct cairn_rules *rules);
+
+/**
+ * `cairn_evaluation_set`, for the evaluation of `cairn_begin`.
+ */
+enum cairn_status cairn_set(struct cairn_rules *rules, const char *field, int64_t raw);
+
+/**
+ * `cairn_evaluation_set_text`, for the evaluation of `cairn_begin`.
+ */
+enum cairn_status cairn_set_text(struct cairn_rules *rules, const char *field, const char *text);
+
+/**
+ * `cairn_evaluation_rate`, for the evaluation of `cairn_begin`.
+ */
+enum cairn_status cairn_rate(struct cairn_rules *rules, const char *counter, uint32_t count);
+
+/**
+ * `cairn_evaluation_active`, for the evaluation of `cairn_begin`.
+ */
+enum cairn_status cairn_active(struct cairn_rules *rules, const char *timer, bool active);
+
+/**
+ * `cairn_evaluation_decide`, for the evaluation of `cairn_begin`. The handle owns the answer.
+ */
+enum cairn_status cairn_decide(struct cairn_rules *rules,
+                               const struct cairn_misses *misses,
+                               size_t misses_count,
+                               struct cairn_answer *answer);
+
+/**
+ * `cairn_evaluation_roll`, for the evaluation of `cairn_begin`. The handle owns the answer.
  */
 enum cairn_status cairn_roll_begun(struct cairn_rules *rules,
                                    const char *table,
@@ -1000,9 +1124,9 @@ enum cairn_status cairn_request_begin(struct cairn_rules *rules,
                                       struct cairn_request **request);
 
 /**
- * Declares a long poll or a stream, which is never overdue. While only such requests are open, `cairn_begin`
- * updates the rules, and so do other evaluations and reads unless a context is begun. Nothing does from
- * `cairn_pin` until a change is reported, or from `cairn_roll_begun` until `cairn_end`. Accepts null.
+ * Declares a long poll or a stream, which is never overdue. While only such requests are open, each
+ * evaluation and read first updates the rules. None does from `cairn_pin` until a change is reported. From
+ * `cairn_begin` until `cairn_end`, only another `cairn_begin` does. Accepts null.
  */
 void cairn_request_long_lived(struct cairn_request *request);
 

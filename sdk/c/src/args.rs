@@ -17,6 +17,15 @@ pub(crate) unsafe fn text<'a>(pointer: *const c_char, label: &str) -> Result<&'a
     }
 }
 
+/// Reads the name of a field.
+///
+/// # Safety
+/// As [`text`].
+pub(crate) unsafe fn field<'a>(pointer: *const c_char) -> Result<&'a str> {
+    // SAFETY: As above.
+    unsafe { text(pointer, "the field's name") }
+}
+
 /// Reads an optional string argument; null becomes the empty string.
 ///
 /// # Safety
@@ -40,6 +49,18 @@ pub(crate) unsafe fn list<'a, T>(pointer: *const T, count: usize) -> &'a [T] {
     }
     // SAFETY: As above.
     unsafe { std::slice::from_raw_parts(pointer, count) }
+}
+
+/// Reads a player's pity counters; `None` if the count is `CAIRN_NO_MISSES`.
+///
+/// # Safety
+/// As [`list`]. They may be in the last result.
+pub(crate) unsafe fn pity<'a>(
+    pointer: *const cairn_misses,
+    count: usize,
+) -> Option<&'a [cairn_misses]> {
+    // SAFETY: As above.
+    (count != usize::MAX).then(|| unsafe { list(pointer, count) })
 }
 
 /// Reads a pity counter as (table, entry, misses).

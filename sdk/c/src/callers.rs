@@ -1,8 +1,6 @@
 //! Keeps apart the threads that share a handle.
 //!
-//! The handle's lock ends with each call, but a caller reads its result later, and an evaluation by name takes
-//! several calls. So each thread has its own results, and learns if another has replaced its unfinished context.
-//! The context itself belongs to the handle, because a task may move between threads while it sets the fields.
+//! The handle's lock ends with each call, but a caller reads its result later. So each thread has its own results.
 
 use std::sync::{Arc, Weak};
 
@@ -15,17 +13,15 @@ thread_local! {
     static THREAD: Arc<()> = Arc::new(());
 }
 
-/// The memory that one thread's results point to.
+/// The memory that the results of one thread, or of one evaluation object, point to.
 #[derive(Default)]
 pub(crate) struct Caller {
-    thread: Weak<()>,
+    pub(crate) thread: Weak<()>,
     version: Option<Arc<Version>>,
     pub(crate) answer: Answer,
     /// The digest and schema hash of `version`, formatted on first use.
     pub(crate) hashes: Option<[String; 2]>,
     pub(crate) backend: Option<Backend>,
-    /// Whether another thread has begun an evaluation before this one's was finished.
-    pub(crate) is_displaced: bool,
 }
 
 impl Caller {
@@ -43,8 +39,6 @@ pub(crate) struct Callers {
     pub(crate) current: Caller,
     /// The other threads that have used the handle, until they end.
     parked: Vec<Caller>,
-    /// The address that identifies the thread whose evaluation is begun and not finished.
-    unfinished: Option<*const ()>,
 }
 
 impl Callers {
@@ -67,20 +61,5 @@ impl Callers {
             None => Caller { thread, ..Caller::default() },
         };
         self.parked.push(std::mem::replace(&mut self.current, next));
-    }
-
-    #[inline]
-    pub(crate) fn begin(&mut self) {
-        self.current.is_displaced = false;
-        if let Some(earlier) = self.unfinished.replace(self.current.thread.as_ptr()) {
-            for caller in &mut self.parked {
-                caller.is_displaced |= caller.thread.as_ptr() == earlier;
-            }
-        }
-    }
-
-    #[inline]
-    pub(crate) fn finish(&mut self) {
-        self.unfinished = None;
     }
 }

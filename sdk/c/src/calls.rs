@@ -32,7 +32,7 @@ pub(crate) unsafe fn handle<'a>(rules: *mut cairn_rules) -> Result<MutexGuard<'a
     Ok(rules)
 }
 
-/// Locks a handle and loads the player's pity counters.
+/// Locks a handle and loads the player's pity counters into its direct evaluation.
 ///
 /// # Safety
 /// As [`handle`]. `misses` is null or points to `misses_count` items, possibly in the handle's last result.
@@ -43,8 +43,10 @@ unsafe fn with_misses<'a>(
 ) -> Result<MutexGuard<'a, Rules>> {
     // SAFETY: As above.
     let mut rules = unsafe { handle(rules) }?;
+    rules.follow_streams();
+    let Rules { direct, callers, .. } = &mut *rules;
     // SAFETY: As above.
-    rules.load_misses(unsafe { args::list(misses, misses_count) })?;
+    direct.load_misses(unsafe { args::pity(misses, misses_count) }, &mut callers.current)?;
     Ok(rules)
 }
 
@@ -66,7 +68,7 @@ pub extern "C" fn cairn_error() -> *const c_char {
 }
 
 /// Opens the channel `RULESET/NAME` in an agent's state directory. `zone` and `shard` select parameter
-/// overrides: pass `CAIRN_HOST` for the agent's own, or null for none.
+/// overrides: each one that is null or empty is the agent's own.
 /// `bundle` is a fallback file shipped with the game, built by
 /// `cairn build --out`: its rules apply until an agent activates a version. If `bundle` is null, the agent
 /// must already have activated one. A handle serves one thread, so open one per evaluating thread. On
@@ -257,7 +259,38 @@ pub unsafe extern "C" fn cairn_rules_backend(
 }
 
 /// Evaluates the rules on the bytes of a generated context (`cairn codegen`). `misses` holds the
-/// player's stored pity counters; pass null for none.
+/// player's stored pity counters; null is a new player's. `seed` gets the seed that was used.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn cairn_evaluate(
+    rules: *mut cairn_rules,
+    context: *const u8,
+    context_bytes: usize,
+    misses: *const cairn_misses,
+    misses_count: usize,
+    answer: *mut cairn_answer,
+    seed: *mut u64,
+) -> cairn_status {
+    call(|| {
+        // SAFETY: The bytes are valid and unmodified during the call.
+        let bytes = unsafe { args::list(context, context_bytes) };
+        if bytes.is_empty() {
+            return Err(Failure::refused("the context is empty because a field is not set"));
+        }
+        // SAFETY: The game passes an open handle, and valid pity counters or null.
+        let mut rules = unsafe { with_misses(rules, misses, misses_count) }?;
+        let Rules { reader, direct, callers, .. } = &mut *rules;
+        direct.load(bytes)?;
+        let used = direct.decide(reader.evaluator()?, &mut callers.current.answer)?;
+        // SAFETY: The output pointers are writable or null.
+        unsafe {
+            write_out(answer, callers.current.answer.view());
+            write_out(seed, used);
+        }
+        Ok(())
+    })
+}
+
+/// Like `cairn_evaluate`, without returning the seed.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_eval(
     rules: *mut cairn_rules,
@@ -267,134 +300,21 @@ pub unsafe extern "C" fn cairn_eval(
     misses_count: usize,
     answer: *mut cairn_answer,
 ) -> cairn_status {
-    call(|| {
-        // SAFETY: The bytes are valid and unmodified during the call.
-        let bytes = unsafe { args::list(context, context_bytes) };
-        if bytes.is_empty() {
-            return Err(Failure::refused("the context is empty because a field is not set"));
-        }
-        // SAFETY: The game passes an open handle, and valid pity counters or null.
-        let result = unsafe { with_misses(rules, misses, misses_count) }?.eval(bytes)?;
-        // SAFETY: The output pointer is writable or null.
-        unsafe { write_out(answer, result) };
-        Ok(())
-    })
+    // SAFETY: The caller's arguments are forwarded unchanged.
+    unsafe {
+        cairn_evaluate(rules, context, context_bytes, misses, misses_count, answer, null_mut())
+    }
 }
 
-/// Begins an evaluation by name, of a trigger or of a timer (`timer.NAME`). `now_ms` is milliseconds
-/// since 1970, `seed` seeds the random draws, and `player` identifies the player. Set every field of the
-/// trigger next. Unless they are set, timers follow their schedules and counters are 0.
+/// Returns a seed that nobody can predict, for `cairn_roll`. It has 53 bits, and differs between threads
+/// and forked workers.
 #[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_begin(
-    rules: *mut cairn_rules,
-    on: *const c_char,
-    now_ms: i64,
-    seed: u64,
-    player: u64,
-) -> cairn_status {
-    call(|| {
-        // SAFETY: The game passes an open handle, and a NUL-terminated string.
-        unsafe { handle(rules)?.begin(args::text(on, "the trigger's name")?, now_ms, seed, player) }
-    })
+pub extern "C" fn cairn_fresh_seed() -> u64 {
+    cairn_sdk::fresh_seed()
 }
 
-/// Ends the context of `cairn_begin`, once no result or roll will follow. Only a service with long-lived requests
-/// needs it, so that its reads follow new versions again.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_end(rules: *mut cairn_rules) -> cairn_status {
-    call(|| {
-        // SAFETY: The handle is open or null.
-        unsafe { handle(rules) }?.end();
-        Ok(())
-    })
-}
-
-/// Sets a field of the current context to a raw value: a decimal times 1,000,000, milliseconds or an enum
-/// index.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_set(
-    rules: *mut cairn_rules,
-    field: *const c_char,
-    raw: i64,
-) -> cairn_status {
-    call(|| {
-        // SAFETY: The game passes an open handle, and a NUL-terminated string.
-        let (mut rules, field) =
-            unsafe { (handle(rules)?, args::text(field, "the field's name")?) };
-        rules.current()?.set_named(field, raw)?;
-        Ok(())
-    })
-}
-
-/// Sets a field of the current context from a string: `12`, `1.25`, `true`, `1m30s`, `crypt`.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_set_text(
-    rules: *mut cairn_rules,
-    field: *const c_char,
-    text: *const c_char,
-) -> cairn_status {
-    call(|| {
-        // SAFETY: The game passes NUL-terminated strings.
-        let (field, text) = unsafe {
-            (args::text(field, "the field's name")?, args::optional(text, "the field's value")?)
-        };
-        // SAFETY: The handle is open or null.
-        unsafe { handle(rules) }?.current()?.set_text(field, text)?;
-        Ok(())
-    })
-}
-
-/// Sets a counter: how often its trigger occurred for the player within its window.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_rate(
-    rules: *mut cairn_rules,
-    counter: *const c_char,
-    count: u32,
-) -> cairn_status {
-    call(|| {
-        // SAFETY: The game passes an open handle, and a NUL-terminated string.
-        let (mut rules, counter) =
-            unsafe { (handle(rules)?, args::text(counter, "the counter's name")?) };
-        rules.current()?.rate_named(counter, count.into())?;
-        Ok(())
-    })
-}
-
-/// Sets whether a timer is active, overriding its schedule.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_active(
-    rules: *mut cairn_rules,
-    timer: *const c_char,
-    active: bool,
-) -> cairn_status {
-    call(|| {
-        // SAFETY: The game passes an open handle, and a NUL-terminated string.
-        let (mut rules, timer) =
-            unsafe { (handle(rules)?, args::text(timer, "the timer's name")?) };
-        rules.current()?.active_named(timer, active)?;
-        Ok(())
-    })
-}
-
-/// Evaluates the rules on the context started by `cairn_begin`. The context is kept, and can be
-/// modified and evaluated again.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_decide(
-    rules: *mut cairn_rules,
-    misses: *const cairn_misses,
-    misses_count: usize,
-    answer: *mut cairn_answer,
-) -> cairn_status {
-    call(|| {
-        // SAFETY: The game passes an open handle, and valid pity counters or null.
-        let result = unsafe { with_misses(rules, misses, misses_count) }?.eval_current()?;
-        // SAFETY: The output pointer is writable or null.
-        unsafe { write_out(answer, result) };
-        Ok(())
-    })
-}
-
-/// Rolls a loot table, by its game id or its name in the rules. Conditional entries are excluded.
+/// Rolls a loot table, by its game id or its name in the rules. Pass `cairn_fresh_seed()` as `seed`. A table
+/// with conditional entries fails: see `cairn_evaluation_roll`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_roll(
     rules: *mut cairn_rules,
@@ -405,44 +325,15 @@ pub unsafe extern "C" fn cairn_roll(
     misses_count: usize,
     answer: *mut cairn_answer,
 ) -> cairn_status {
-    // SAFETY: The caller's arguments are forwarded unchanged.
-    unsafe { roll(rules, table, count, Some(seed), misses, misses_count, answer) }
-}
-
-/// Rolls a loot table with the seed of the context started by `cairn_begin`, and evaluates
-/// conditional entries against that context.
-#[unsafe(no_mangle)]
-pub unsafe extern "C" fn cairn_roll_begun(
-    rules: *mut cairn_rules,
-    table: *const c_char,
-    count: u32,
-    misses: *const cairn_misses,
-    misses_count: usize,
-    answer: *mut cairn_answer,
-) -> cairn_status {
-    // SAFETY: The caller's arguments are forwarded unchanged.
-    unsafe { roll(rules, table, count, None, misses, misses_count, answer) }
-}
-
-/// # Safety
-/// As [`cairn_roll`].
-unsafe fn roll(
-    rules: *mut cairn_rules,
-    table: *const c_char,
-    count: u32,
-    seed: Option<u64>,
-    misses: *const cairn_misses,
-    misses_count: usize,
-    answer: *mut cairn_answer,
-) -> cairn_status {
     call(|| {
         // SAFETY: The game passes a NUL-terminated string.
         let table = unsafe { args::text(table, "the table's name") }?;
         // SAFETY: The game passes an open handle, and valid pity counters or null.
-        let rolled =
-            unsafe { with_misses(rules, misses, misses_count) }?.roll(table, count, seed)?;
+        let mut rules = unsafe { with_misses(rules, misses, misses_count) }?;
+        let Rules { direct, callers, .. } = &mut *rules;
+        direct.roll_without_context((table, count), seed, &mut callers.current.answer)?;
         // SAFETY: The output pointer is writable or null.
-        unsafe { write_out(answer, rolled) };
+        unsafe { write_out(answer, callers.current.answer.view()) };
         Ok(())
     })
 }

@@ -59,9 +59,9 @@ pub unsafe extern "C" fn cairn_request_begin(
     })
 }
 
-/// Declares a long poll or a stream, which is never overdue. While only such requests are open, `cairn_begin`
-/// updates the rules, and so do other evaluations and reads unless a context is begun. Nothing does from
-/// `cairn_pin` until a change is reported, or from `cairn_roll_begun` until `cairn_end`. Accepts null.
+/// Declares a long poll or a stream, which is never overdue. While only such requests are open, each
+/// evaluation and read first updates the rules. None does from `cairn_pin` until a change is reported. From
+/// `cairn_begin` until `cairn_end`, only another `cairn_begin` does. Accepts null.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_request_long_lived(request: *mut cairn_request) {
     call(|| {

@@ -1,18 +1,16 @@
 //! One channel's rules, as one thread of a game reads them.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
-use cairn_bundle::context::ContextView;
-use cairn_sdk::{Agent, Context, Error, On, Outcome, Pity, PityError, Reader, Scope, Version};
+use cairn_sdk::{Agent, Detached, Reader, Scope, Version};
 
-use crate::abi::{
-    cairn_agent, cairn_answer, cairn_backend, cairn_misses, cairn_text, cairn_value, cairn_version,
-};
+use crate::abi::{cairn_agent, cairn_backend, cairn_text, cairn_value, cairn_version};
+use crate::answer;
 use crate::callers::Callers;
+use crate::evaluation::Evaluation;
 use crate::failure::{Failure, Result};
-use crate::{answer, args};
 
 /// Bounds the versions that stay mapped until a change is reported. A stream follows no further ones.
 const LEFT_VERSIONS_MAX: usize = 64;
@@ -23,28 +21,24 @@ pub struct cairn_rules(pub(crate) Mutex<Rules>);
 
 pub(crate) struct Rules {
     pub(crate) reader: Reader,
-    version: Arc<Version>,
+    pub(crate) version: Arc<Version>,
     /// The versions that [`Rules::follow_streams`] has left since the last reported change. The game may still point
     /// into them, and C# caches their texts by address.
     left_versions: Vec<Arc<Version>>,
     /// Whether the game has pinned content since the last reported change. It may have copied it.
     has_pinned: bool,
-    /// Whether the game has rolled for a context, and has not ended that. C# and Java then begin a context again
-    /// between its result and its rolls, if another has replaced it.
-    has_rolled: bool,
-    /// One context per trigger for loading the bytes of generated code, created on first use.
-    contexts: Vec<Option<Context>>,
-    /// The context started by `cairn_begin`.
-    current: Option<Context>,
-    outcome: Outcome,
-    pity: Pity,
+    /// The evaluation of the calls that have all their inputs as arguments.
+    pub(crate) direct: Evaluation,
+    /// The evaluation of `cairn_begin`, and the only thread that may continue it.
+    pub(crate) begun: Evaluation,
+    pub(crate) begun_by: Weak<()>,
     pub(crate) callers: Callers,
 }
 
-/// Asserts that a handle can move between threads.
+/// Asserts that a handle and an evaluation can move between threads.
 const _: fn() = || {
     fn assert_send<T: Send>() {}
-    assert_send::<(Reader, Arc<Version>, Context, Outcome, Pity)>();
+    assert_send::<(Reader, Arc<Version>, Evaluation, Detached)>();
 };
 
 impl Rules {
@@ -75,19 +69,16 @@ impl Rules {
         reader.evaluator()?;
         let version = reader.pin();
         let mut rules = Rules {
-            pity: Pity::new(&version),
+            direct: Evaluation::new(&version),
+            begun: Evaluation::new(&version),
+            begun_by: Weak::new(),
             reader,
             version,
             left_versions: Vec::new(),
             has_pinned: false,
-            has_rolled: false,
-            contexts: Vec::new(),
-            current: None,
-            outcome: Outcome::new(),
             callers: Callers::default(),
         };
         rules.callers.enter();
-        rules.reset();
         Ok(rules)
     }
 
@@ -106,7 +97,7 @@ impl Rules {
     /// request, so nothing changes while it may hold anything that must agree with the results.
     #[inline]
     pub(crate) fn follow_streams(&mut self) {
-        let is_held = self.current.is_some() || self.has_pinned || self.has_rolled;
+        let is_held = self.begun.is_begun() || self.has_pinned;
         if !is_held && self.left_versions.len() < LEFT_VERSIONS_MAX && self.reader.follow_streams()
         {
             self.left_versions.push(std::mem::replace(&mut self.version, self.reader.pin()));
@@ -117,10 +108,8 @@ impl Rules {
     /// Discards the state of the previous version.
     fn reset(&mut self) {
         self.callers.current.hold(&self.version);
-        self.current = None;
-        self.contexts.clear();
-        self.contexts.resize_with(self.version.image().trigger_count(), || None);
-        self.pity = Pity::new(&self.version);
+        self.direct = Evaluation::new(&self.version);
+        self.begun = Evaluation::new(&self.version);
     }
 
     pub(crate) fn signal(&mut self, ok: bool, reason: &str) {
@@ -190,131 +179,4 @@ impl Rules {
         let (ruleset, version) = (&self.version.ruleset, &self.version.version);
         Failure::refused(format!("no {kind} `{name}` in {ruleset} {version}"))
     }
-
-    pub(crate) fn begin(&mut self, on: &str, now_ms: i64, seed: u64, player: u64) -> Result<()> {
-        self.callers.begin();
-        // A failure leaves no context, so a game that ignores the status cannot evaluate a stale one.
-        let mut before = self.current.take();
-        let version = Arc::as_ptr(&self.version);
-        self.follow_streams();
-        before.take_if(|_| Arc::as_ptr(&self.version) != version);
-        let on = match on.strip_prefix("timer.") {
-            Some(timer) => self.version.timer(timer)?,
-            None => self.version.trigger(on)?,
-        };
-        // Reuses the context unless the trigger differs, because games mostly repeat the same trigger.
-        let mut context = match before.filter(|previous| previous.on() == on) {
-            Some(previous) => previous,
-            None => Context::new(&self.version, on)?,
-        };
-        context.clear();
-        context.seed(seed).player(player).now_ms(now_ms)?;
-        self.current = Some(context);
-        Ok(())
-    }
-
-    pub(crate) fn end(&mut self) {
-        (self.current, self.has_rolled) = (None, false);
-    }
-
-    pub(crate) fn current(&mut self) -> Result<&mut Context> {
-        own_context(&mut self.current, &self.callers)
-    }
-
-    /// Evaluates the context started by `cairn_begin`.
-    pub(crate) fn eval_current(&mut self) -> Result<cairn_answer> {
-        let context = own_context(&mut self.current, &self.callers)?;
-        self.callers.finish();
-        self.reader.evaluator()?.eval(context, &mut self.outcome)?;
-        self.build_result()
-    }
-
-    /// Evaluates the bytes of a generated context.
-    pub(crate) fn eval(&mut self, bytes: &[u8]) -> Result<cairn_answer> {
-        let trigger = ContextView::new(bytes, 0).map_or(0, |view| view.trigger());
-        // No version has that many triggers, so creating the context fails.
-        let (trigger, mut unknown) = (u16::try_from(trigger).unwrap_or(u16::MAX), None);
-        let context = match self.contexts.get_mut(usize::from(trigger)).unwrap_or(&mut unknown) {
-            Some(context) => context,
-            slot => slot.insert(Context::new(&self.version, On::Trigger(trigger))?),
-        };
-        self.reader.evaluator()?.eval(context.load(bytes)?, &mut self.outcome)?;
-        self.build_result()
-    }
-
-    fn build_result(&mut self) -> Result<cairn_answer> {
-        self.callers.current.answer.fill(&self.version, &self.outcome, &mut self.pity)?;
-        self.callers.current.answer.push_pity(&self.version, &self.pity);
-        Ok(self.callers.current.answer.view())
-    }
-
-    /// Rolls a table outside any rule. Without `seed`, the current context supplies the seed and decides
-    /// conditional entries. With `seed`, conditional entries are excluded.
-    pub(crate) fn roll(
-        &mut self,
-        table: &str,
-        count: u32,
-        seed: Option<u64>,
-    ) -> Result<cairn_answer> {
-        let (version, pity) = (&self.version, &mut self.pity);
-        match seed {
-            Some(seed) => {
-                let table = version.table(table)?;
-                self.callers
-                    .current
-                    .answer
-                    .roll(|drops| version.roll_table(table, seed, count, pity, drops))?;
-            }
-            None => {
-                let context = own_context(&mut self.current, &self.callers)?;
-                self.callers.finish();
-                self.has_rolled = true;
-                let request = self.reader.evaluator()?.request(context, table, count)?;
-                self.callers
-                    .current
-                    .answer
-                    .roll(|drops| version.roll_request(&request, pity, drops))?;
-            }
-        }
-        self.callers.current.answer.push_pity(&self.version, &self.pity);
-        Ok(self.callers.current.answer.view())
-    }
-
-    /// Loads a player's pity counters, then clears the last result, which `counters` may point into. This is
-    /// a separate call so that the borrow ends before the next result is written.
-    pub(crate) fn load_misses(&mut self, counters: &[cairn_misses]) -> Result<()> {
-        self.follow_streams();
-        self.pity.clear();
-        let mut unknown = Vec::new();
-        for misses in counters {
-            // SAFETY: The strings are valid and unmodified during the call.
-            let (table, entry, misses) = unsafe { args::misses(misses) }?;
-            match self.pity.set(&self.version, table, entry, misses.into()) {
-                Ok(_) => {}
-                Err(Error::Pity(PityError::NoTable { .. } | PityError::NoEntry { .. })) => {
-                    unknown.push((table.to_owned(), entry.to_owned(), misses));
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
-        self.callers.current.hold(&self.version);
-        self.callers.current.answer.clear(unknown);
-        Ok(())
-    }
-}
-
-#[inline]
-fn own_context<'a>(context: &'a mut Option<Context>, callers: &Callers) -> Result<&'a mut Context> {
-    if callers.current.is_displaced {
-        return Err(Failure::refused(
-            "another thread has begun an evaluation on this handle: open one for each thread",
-        ));
-    }
-    context.as_mut().ok_or_else(no_context)
-}
-
-fn no_context() -> Failure {
-    Failure::refused(
-        "no evaluation was begun on the live version: call cairn_begin, also after a tick that changes it",
-    )
 }

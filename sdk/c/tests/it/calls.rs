@@ -53,25 +53,33 @@ static COUNTING: Counting = Counting;
 pub(crate) fn live_state_dir(image: Vec<u8>) -> tempfile::TempDir {
     let permissions = std::fs::Permissions::from_mode(0o700);
     let state = tempfile::Builder::new().permissions(permissions).tempdir().unwrap();
-    let write = |path: &Path, bytes: &[u8]| {
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(path, bytes).unwrap();
-        std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o600)).unwrap();
-    };
-    let digest = Image::open(image.as_slice()).unwrap().bundle();
+    write_version(state.path(), &image, 1);
+    write(&generation_path(state.path(), CHANNEL.to_str().unwrap()), &word(1, 0).to_le_bytes());
+    state
+}
+
+/// Writes an image, and the record that makes it live.
+pub(crate) fn write_version(state: &Path, image: &[u8], generation: u64) {
+    let digest = Image::open(image).unwrap().bundle();
     let name = format!("{digest}.img");
-    write(&image_path(state.path(), &name), &image);
+    write(&image_path(state, &name), image);
     let channel = CHANNEL.to_str().unwrap();
     let record = LiveRecord {
         channel: channel.to_owned(),
-        generation: 1,
+        generation,
         digest,
         version: "1.0.0".to_owned(),
         image: name,
     };
-    write(&record_path(state.path(), channel), &record.encode());
-    write(&generation_path(state.path(), channel), &word(1, 0).to_le_bytes());
-    state
+    write(&record_path(state, channel), &record.encode());
+}
+
+fn write(path: &Path, bytes: &[u8]) {
+    let next = path.with_extension("next");
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    std::fs::write(&next, bytes).unwrap();
+    std::fs::set_permissions(&next, std::fs::Permissions::from_mode(0o600)).unwrap();
+    std::fs::rename(next, path).unwrap();
 }
 
 /// An open handle that is closed on drop.
@@ -164,7 +172,9 @@ fn invalid_calls_return_status_and_message() {
         fails(cairn_begin(rules, c"kill".as_ptr(), 1, 1, 1), CAIRN_REFUSED, "trigger `kill`");
         fails(cairn_begin(rules, c"login".as_ptr(), -1, 1, 1), CAIRN_REFUSED, "now_ms");
         // A failed `cairn_begin` also discards the previous context.
+        fails(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "call cairn_begin");
         assert_eq!(cairn_begin(rules, c"login".as_ptr(), 1, 1, 1), CAIRN_OK);
+        fails(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "the counter `logins`");
         fails(cairn_begin(rules, c"logout".as_ptr(), 1, 1, 1), CAIRN_REFUSED, "trigger `logout`");
         fails(cairn_decide(rules, null(), 0, null_mut()), CAIRN_REFUSED, "call cairn_begin");
         assert_eq!(cairn_begin(rules, c"boss_kill".as_ptr(), 1, 1, 1), CAIRN_OK);
@@ -188,14 +198,14 @@ fn returned_pity_counters_can_be_passed_back_without_copying() {
         cairn_misses { table, entry, misses }
     };
     // The second counter belongs to a version that was rolled back.
-    let stored = [counter("chest", "crown", 3), counter("vault", "sceptre", 5)];
+    let stored = [counter("vault", "crown", 3), counter("vault", "sceptre", 5)];
     let (mut misses, mut count) = (stored.as_ptr(), stored.len());
     let mut answer = std::mem::MaybeUninit::<cairn_answer>::uninit();
     for seed in 1..50 {
         // SAFETY: An open handle, a NUL-terminated string, and local or just returned pity counters.
         let (answer, all) = unsafe {
-            let (into, chest) = (answer.as_mut_ptr(), c"chest".as_ptr());
-            let status = cairn_roll(rules.0, chest, 1, seed, misses, count, into);
+            let (into, vault) = (answer.as_mut_ptr(), c"vault".as_ptr());
+            let status = cairn_roll(rules.0, vault, 1, seed, misses, count, into);
             assert_eq!(status, CAIRN_OK, "{}", last_error());
             let answer = answer.assume_init();
             (answer, std::slice::from_raw_parts(answer.misses, answer.misses_count))
@@ -333,6 +343,7 @@ fn pin_outlives_its_parent_and_allocates_nothing_when_warm() {
         let frame = || {
             assert_eq!(cairn_tick(pin, null_mut()), CAIRN_OK);
             assert_eq!(cairn_begin(pin, c"login".as_ptr(), 0, 7, 1), CAIRN_OK);
+            assert_eq!(cairn_rate(pin, c"logins".as_ptr(), 0), CAIRN_OK);
             assert_eq!(cairn_decide(pin, null(), 0, null_mut()), CAIRN_OK);
             ALLOCATIONS.get()
         };

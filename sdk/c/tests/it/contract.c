@@ -22,6 +22,7 @@ static cairn_rules *rules;
 static cairn_answer login(cairn_rules *handle) {
     cairn_answer answer;
     OK(cairn_begin(handle, "login", 1, 7, 1));
+    OK(cairn_rate(handle, "logins", 0));
     OK(cairn_decide(handle, NULL, 0, &answer));
     return answer;
 }
@@ -38,7 +39,16 @@ static void *boss_kill(void *unused) {
 }
 
 static void *decide(void *unused) {
-    OK(cairn_decide(rules, NULL, 0, NULL));
+    assert(cairn_decide(rules, NULL, 0, NULL) == CAIRN_REFUSED && strstr(cairn_error(), "another thread"));
+    return unused;
+}
+
+static cairn_evaluation *evaluation;
+
+static void *finish(void *unused) {
+    OK(cairn_evaluation_set_player(evaluation, 1));
+    OK(cairn_evaluation_rate(evaluation, "logins", 0));
+    OK(cairn_evaluation_decide(evaluation, NULL, CAIRN_NO_MISSES, NULL, NULL));
     return unused;
 }
 
@@ -53,15 +63,22 @@ static void threads(void) {
     const cairn_text rule = answer.fired[0];
     on_another_thread(boss_kill);
     assert(answer.fired[0].data == rule.data);
+    /* This thread's evaluation was decided, and has been replaced. */
+    decide(NULL);
 
     OK(cairn_begin(rules, "login", 1, 7, 1));
     on_another_thread(boss_kill);
-    assert(cairn_decide(rules, NULL, 0, NULL) == CAIRN_REFUSED && strstr(cairn_error(), "another thread"));
-
-    /* An evaluation may still move between threads. */
-    OK(cairn_begin(rules, "login", 1, 7, 1));
-    on_another_thread(decide);
     decide(NULL);
+
+    /* Only an evaluation object moves between threads. */
+    login(rules);
+    on_another_thread(decide);
+    OK(cairn_decide(rules, NULL, 0, NULL));
+    evaluation = cairn_evaluation_new();
+    OK(cairn_evaluation_begin(evaluation, rules, "login"));
+    on_another_thread(boss_kill);
+    on_another_thread(finish);
+    cairn_evaluation_free(evaluation);
 }
 
 /* Turns the prepared kill switch on, as an agent does. `word` is the open generation file. */

@@ -12,6 +12,8 @@ fn generate() -> String {
         "abi.rs",
         "rules.rs",
         "calls.rs",
+        "evaluation/calls.rs",
+        "begun.rs",
         "content/abi.rs",
         "content/calls.rs",
         "targeting.rs",

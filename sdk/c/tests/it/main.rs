@@ -6,6 +6,7 @@ mod content;
 mod content_cases;
 #[cfg(target_os = "linux")]
 mod contract;
+mod evaluation;
 mod events;
 mod header;
 mod scheduled;

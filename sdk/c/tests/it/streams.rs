@@ -8,22 +8,23 @@ use std::ptr::{null, null_mut};
 use cairn_c::abi::cairn_status::CAIRN_OK;
 use cairn_c::abi::{cairn_answer, cairn_version};
 use cairn_c::{
-    cairn_begin, cairn_decide, cairn_end, cairn_live, cairn_param, cairn_pin, cairn_request,
-    cairn_request_begin, cairn_request_end, cairn_request_long_lived, cairn_roll_begun,
+    cairn_begin, cairn_decide, cairn_end, cairn_live, cairn_param, cairn_pin, cairn_rate,
+    cairn_request, cairn_request_begin, cairn_request_end, cairn_request_long_lived,
     cairn_serve_requests, cairn_unpin,
 };
 use cairn_harness::blocking::until;
 use cairn_sdk::live::{LiveRecord, generation_path, record_path, word};
 use cairn_sdk::{Kills, kills};
 
-use crate::calls::{Rules, text};
+use crate::calls::{Rules, text, write_version};
+use crate::cases::image_of;
 
 const CHANNEL: &str = "cases/dev";
 const NOW_MS: i64 = 1_795_208_399_999;
 
 impl Rules {
     /// Returns the request, and whether the rules have changed.
-    fn request(&self, is_long_lived: bool) -> (*mut cairn_request, bool) {
+    pub(crate) fn request(&self, is_long_lived: bool) -> (*mut cairn_request, bool) {
         let (mut request, mut changed) = (null_mut(), false);
         // SAFETY: An open handle, and writable output pointers.
         unsafe {
@@ -36,15 +37,21 @@ impl Rules {
     }
 
     /// Disables the rule `greeting`, as the agent does.
-    fn kill(&self) {
+    pub(crate) fn kill(&self) {
         self.set_kills(&["greeting".to_owned()], 1);
     }
 
-    fn set_kills(&self, rules: &[String], changes: u64) {
+    pub(crate) fn set_kills(&self, rules: &[String], changes: u64) {
         let path = kills::kills_path(self.1.path(), CHANNEL);
         fs::write(&path, kills::encode(CHANNEL, &Kills::new(rules.iter().cloned()))).unwrap();
         fs::set_permissions(path, Permissions::from_mode(0o600)).unwrap();
         self.set_word(word(1, changes));
+    }
+
+    /// Makes another version live, as the agent does.
+    pub(crate) fn activate(&self, image: Vec<u8>, generation: u64) {
+        write_version(self.1.path(), &image, generation);
+        self.set_word(word(generation, 0));
     }
 
     fn set_word(&self, word: u64) {
@@ -52,7 +59,7 @@ impl Rules {
         file.unwrap().write_all_at(&word.to_le_bytes(), 0).unwrap();
     }
 
-    fn live(&self) -> cairn_version {
+    pub(crate) fn live(&self) -> cairn_version {
         let mut version = std::mem::MaybeUninit::uninit();
         // SAFETY: An open handle, and a writable output pointer, which is set on success.
         unsafe {
@@ -63,8 +70,10 @@ impl Rules {
 
     fn begin(&self) {
         // SAFETY: An open handle, and a NUL-terminated string.
-        let status = unsafe { cairn_begin(self.0, c"login".as_ptr(), NOW_MS, 2, 14) };
-        assert_eq!(status, CAIRN_OK);
+        unsafe {
+            assert_eq!(cairn_begin(self.0, c"login".as_ptr(), NOW_MS, 2, 14), CAIRN_OK);
+            assert_eq!(cairn_rate(self.0, c"logins".as_ptr(), 0), CAIRN_OK);
+        }
     }
 
     fn read(&self) {
@@ -169,20 +178,14 @@ fn content_that_was_pinned_keeps_its_version_until_a_change_is_reported() {
 }
 
 #[test]
-fn a_game_that_rolls_for_its_context_keeps_its_version_until_it_ends_that() {
+fn reads_follow_again_once_the_evaluation_has_ended() {
     let rules = Rules::open();
     let (stream, _) = rules.request(true);
     rules.begin();
-    let mut answer = std::mem::MaybeUninit::<cairn_answer>::uninit();
-    // SAFETY: An open handle, a NUL-terminated string, and a writable output pointer.
-    let status =
-        unsafe { cairn_roll_begun(rules.0, c"gems".as_ptr(), 1, null(), 0, answer.as_mut_ptr()) };
-    assert_eq!(status, CAIRN_OK);
-    rules.kill();
-    rules.assert_held();
     // SAFETY: The handle is open.
     assert_eq!(unsafe { cairn_end(rules.0) }, CAIRN_OK);
-    rules.await_kill();
+    rules.activate(image_of("earlier"), 2);
+    until(|| rules.live().generation == 2);
     // SAFETY: The request is open.
     unsafe { cairn_request_end(stream, true) };
 }
