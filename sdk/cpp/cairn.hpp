@@ -6,6 +6,8 @@
 
 #include "cairn.h"
 
+#include <array>
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -20,6 +22,51 @@
 
 // Rule sets become lowercase namespaces in here, so all SDK names start with a capital letter.
 namespace cairn {
+
+/// Internal: shares the ownership of a native evaluation, so that it is not reused while its answer is read.
+class Lease {
+public:
+    Lease() = default;
+    Lease(const Lease& other) noexcept : shared_(other.shared_) {
+        if (shared_) shared_->owners.fetch_add(1, std::memory_order_relaxed);
+    }
+    Lease(Lease&& other) noexcept : shared_(std::exchange(other.shared_, nullptr)) {}
+    Lease& operator=(Lease other) noexcept {
+        std::swap(shared_, other.shared_);
+        return *this;
+    }
+    ~Lease() {
+        if (shared_ && shared_->owners.fetch_sub(1, std::memory_order_acq_rel) == 1) destroy(shared_);
+    }
+
+private:
+    friend class Evaluation;
+    friend class Rules;
+    struct Shared {
+        std::atomic<unsigned> owners{1};
+        cairn_evaluation* raw = cairn_evaluation_new();
+    };
+    explicit Lease(Shared* shared) : shared_(shared) {}
+    static Lease create() { return Lease(new Shared); }
+    static void destroy(Shared* shared) {
+        cairn_evaluation_free(shared->raw);
+        delete shared;
+    }
+    /// Shares the first of `spares` that nothing else owns, or else creates one.
+    template <typename Spares>
+    static Lease claim(const Spares& spares) {
+        for (const Lease& spare : spares) {
+            unsigned alone = 1;
+            if (spare.shared_ && spare.shared_->owners.compare_exchange_strong(alone, 2, std::memory_order_acquire)) {
+                return Lease(spare.shared_);
+            }
+        }
+        return create();
+    }
+    cairn_evaluation* get() const { return shared_ ? shared_->raw : nullptr; }
+
+    Shared* shared_ = nullptr;
+};
 
 /// A sequence whose elements are converted on access, for use in range-based for loops.
 template <typename Thing, typename Raw>
@@ -40,7 +87,8 @@ public:
         const Raw* at_;
     };
 
-    List(const Raw* first, std::size_t count) : first_(first), count_(count) {}
+    List(const Raw* first, std::size_t count, Lease owner = {})
+        : first_(first), count_(count), owner_(std::move(owner)) {}
     std::size_t size() const { return count_; }
     bool empty() const { return count_ == 0; }
     Thing operator[](std::size_t index) const { return Thing(first_[index]); }
@@ -50,6 +98,7 @@ public:
 private:
     const Raw* first_;
     std::size_t count_;
+    Lease owner_;
 };
 
 /// A string from the rules. Valid until the next call on the handle that returned it.
@@ -131,7 +180,7 @@ public:
 };
 
 /// One player's pity counters. Store them with the player and pass them to every evaluation and roll,
-/// which update them.
+/// which update them. A call without them fails if it needs pity.
 class Misses {
 public:
     struct Entry {
@@ -142,7 +191,7 @@ public:
     std::vector<Entry> entries;
 
 private:
-    friend class Rules;
+    friend class Answer;
     std::vector<cairn_misses> lend() const {
         std::vector<cairn_misses> lent;
         lent.reserve(entries.size());
@@ -164,21 +213,123 @@ private:
 };
 
 /// The result of an evaluation or a roll. Converts to true on success; otherwise `Rules::error` has
-/// the reason. Valid until the next call on the same `Rules`.
+/// the reason. Valid until the next call on the same `Rules`, or, if it comes from an `Evaluation`, until that
+/// is decided or rolled again.
 class Answer {
 public:
     explicit operator bool() const { return made_; }
-    List<Text, cairn_text> fired() const { return {raw_.fired, raw_.fired_count}; }
+    /// The seed of its draws. Pass it back, with the same inputs, to replay them.
+    std::uint64_t seed() const { return seed_; }
+    List<Text, cairn_text> fired() const& { return {raw_.fired, raw_.fired_count}; }
     /// Rules disabled by a kill switch.
-    List<Text, cairn_text> off() const { return {raw_.off, raw_.off_count}; }
-    List<Outcome, cairn_outcome> outcomes() const { return {raw_.outcomes, raw_.outcome_count}; }
+    List<Text, cairn_text> off() const& { return {raw_.off, raw_.off_count}; }
+    List<Outcome, cairn_outcome> outcomes() const& { return {raw_.outcomes, raw_.outcome_count}; }
     /// All drops, in outcome order.
-    List<Drop, cairn_drop> drops() const { return {raw_.drops, raw_.drop_count}; }
+    List<Drop, cairn_drop> drops() const& { return {raw_.drops, raw_.drop_count}; }
+
+    // A range-based for loop outlives a temporary answer, so these lists own its memory.
+    List<Text, cairn_text> fired() && { return {raw_.fired, raw_.fired_count, owner_}; }
+    List<Text, cairn_text> off() && { return {raw_.off, raw_.off_count, owner_}; }
+    List<Outcome, cairn_outcome> outcomes() && { return {raw_.outcomes, raw_.outcome_count, owner_}; }
+    List<Drop, cairn_drop> drops() && { return {raw_.drops, raw_.drop_count, owner_}; }
+
+private:
+    friend class Evaluation;
+    friend class Rules;
+    /// Passes the misses to `ask`, which fills the answer, and updates them.
+    template <typename Ask>
+    static Answer of(Misses* misses, const Ask& ask) {
+        const std::vector<cairn_misses> lent = misses ? misses->lend() : std::vector<cairn_misses>();
+        Answer answer;
+        answer.made_ = ask(lent.data(), misses ? lent.size() : CAIRN_NO_MISSES, answer) == CAIRN_OK;
+        if (misses && answer.made_) misses->keep(answer.raw_);
+        return answer;
+    }
+
+    cairn_answer raw_{};
+    std::uint64_t seed_ = 0;
+    bool made_ = false;
+    Lease owner_;
+};
+
+/// One evaluation by name, from `Rules::begin`. It owns its inputs, stays on the version on which it began, and
+/// obeys kill switches. Any thread may use it, one at a time, and it may outlive its `Rules`.
+///
+/// Once a call that begins or sets it has failed, it converts to false, and so do its answers. `Rules::error` has
+/// the reason.
+class [[nodiscard]] Evaluation {
+public:
+    Evaluation() = default;
+    Evaluation(Evaluation&&) = default;
+    Evaluation& operator=(Evaluation&&) = default;
+    explicit operator bool() const { return ok_ && lease_.get(); }
+
+    /// Sets a field to a raw value: a decimal times 1,000,000, milliseconds or an enum index.
+    Evaluation& set(const char* field, std::int64_t raw) & {
+        ok_ = ok_ && cairn_evaluation_set(lease_.get(), field, raw) == CAIRN_OK;
+        return *this;
+    }
+    Evaluation set(const char* field, std::int64_t raw) && { return std::move(set(field, raw)); }
+    /// Sets a field from a string: `12`, `1.25`, `true`, `1m30s`, `crypt`.
+    Evaluation& set_text(const char* field, const char* text) & {
+        ok_ = ok_ && cairn_evaluation_set_text(lease_.get(), field, text) == CAIRN_OK;
+        return *this;
+    }
+    Evaluation set_text(const char* field, const char* text) && { return std::move(set_text(field, text)); }
+    /// Sets a counter. Each one that a rule reads must be set, even to 0.
+    Evaluation& rate(const char* counter, std::uint32_t count) & {
+        ok_ = ok_ && cairn_evaluation_rate(lease_.get(), counter, count) == CAIRN_OK;
+        return *this;
+    }
+    Evaluation rate(const char* counter, std::uint32_t count) && { return std::move(rate(counter, count)); }
+    /// Sets whether a timer is active, overriding its schedule.
+    Evaluation& active(const char* timer, bool is_active) & {
+        ok_ = ok_ && cairn_evaluation_active(lease_.get(), timer, is_active) == CAIRN_OK;
+        return *this;
+    }
+    Evaluation active(const char* timer, bool is_active) && { return std::move(active(timer, is_active)); }
+    /// Sets the player, which a rule that reads `bucket` needs.
+    Evaluation& player(std::uint64_t id) & {
+        ok_ = ok_ && cairn_evaluation_set_player(lease_.get(), id) == CAIRN_OK;
+        return *this;
+    }
+    Evaluation player(std::uint64_t id) && { return std::move(player(id)); }
+    /// Sets the seed, to replay an answer. Without it, each decision and roll draws a fresh one.
+    Evaluation& seed(std::uint64_t value) & {
+        ok_ = ok_ && cairn_evaluation_set_seed(lease_.get(), value) == CAIRN_OK;
+        return *this;
+    }
+    Evaluation seed(std::uint64_t value) && { return std::move(seed(value)); }
+    /// Sets the time, in milliseconds since 1970. Without it, the evaluation reads the system clock.
+    Evaluation& now_ms(std::int64_t time) & {
+        ok_ = ok_ && cairn_evaluation_set_time(lease_.get(), time) == CAIRN_OK;
+        return *this;
+    }
+    Evaluation now_ms(std::int64_t time) && { return std::move(now_ms(time)); }
+
+    /// Evaluates the rules. The inputs are kept, and can be changed and decided again.
+    Answer decide(Misses* misses = nullptr) & { return ask(lease_, misses, cairn_evaluation_decide); }
+    Answer decide(Misses* misses = nullptr) && { return ask(std::move(lease_), misses, cairn_evaluation_decide); }
+    /// Rolls a loot table, whose conditional entries the inputs decide.
+    Answer roll(const char* table, std::uint32_t count = 1, Misses* misses = nullptr) {
+        return ask(lease_, misses, [&](cairn_evaluation* raw, auto... rest) {
+            return cairn_evaluation_roll(raw, table, count, rest...);
+        });
+    }
 
 private:
     friend class Rules;
-    cairn_answer raw_{};
-    bool made_ = false;
+    template <typename Call>
+    Answer ask(Lease lease, Misses* misses, const Call& call) const {
+        if (!ok_) return Answer();
+        return Answer::of(misses, [&](const cairn_misses* kept, std::size_t count, Answer& into) {
+            into.owner_ = std::move(lease);
+            return call(into.owner_.get(), kept, count, &into.raw_, &into.seed_);
+        });
+    }
+
+    Lease lease_;
+    bool ok_ = true;
 };
 
 template <typename Item>
@@ -453,10 +604,11 @@ private:
 class Rules {
 public:
     Rules() = default;
-    Rules(Rules&& other) noexcept : rules_(std::exchange(other.rules_, nullptr)), is_pinned_(other.is_pinned_) {}
+    Rules(Rules&& other) noexcept { *this = std::move(other); }
     Rules& operator=(Rules&& other) noexcept {
         std::swap(rules_, other.rules_);
         std::swap(is_pinned_, other.is_pinned_);
+        spares_.swap(other.spares_);
         return *this;
     }
     Rules(const Rules&) = delete;
@@ -469,18 +621,19 @@ public:
         if (failed) cairn_release(rules_, true);
         else cairn_close(rules_);
         rules_ = nullptr;
+        spares_ = {};
     }
 
     /// What the last call on this thread that failed has to say.
     static const char* error() { return cairn_error(); }
 
-    /// Opens `RULESET/NAME` in an agent's state directory, for a zone and shard; `CAIRN_HOST` is the agent's own.
+    /// Opens `RULESET/NAME` in an agent's state directory, for a zone and shard; each defaults to the agent's own.
     /// `bundle` is a fallback file shipped with the game, used until the agent activates a version.
     cairn_status open(const char* state, const char* channel, const char* zone = nullptr,
                       const char* shard = nullptr, const char* bundle = nullptr) {
-        cairn_close(std::exchange(rules_, nullptr));
+        close();
         is_pinned_ = false;
-        return cairn_open(state, channel, zone, shard, bundle, &rules_);
+        return opened(cairn_open(state, channel, zone, shard, bundle, &rules_));
     }
     bool is_open() const { return rules_ != nullptr; }
 
@@ -488,7 +641,7 @@ public:
     /// `tick` applies only kill switches. Their destructor reports neither an exit nor a crash.
     Rules pinned() const {
         Rules match;
-        match.is_pinned_ = cairn_open_pinned(rules_, &match.rules_) == CAIRN_OK;
+        match.is_pinned_ = match.opened(cairn_open_pinned(rules_, &match.rules_)) == CAIRN_OK;
         return match;
     }
 
@@ -572,51 +725,74 @@ public:
     template <typename Context>
     Answer eval(const Context& context, Misses* misses = nullptr) {
         const auto* const bytes = context.bytes();
-        return answer(misses, [&](const cairn_misses* kept, std::size_t count, cairn_answer* into) {
-            return cairn_eval(rules_, bytes ? bytes->data() : nullptr, bytes ? bytes->size() : 0, kept, count, into);
+        return Answer::of(misses, [&](const cairn_misses* kept, std::size_t count, Answer& into) {
+            return cairn_evaluate(rules_, bytes ? bytes->data() : nullptr, bytes ? bytes->size() : 0, kept, count,
+                                  &into.raw_, &into.seed_);
         });
     }
 
-    /// Begins an evaluation by name, of a trigger or of `timer.NAME`; then `set` every field and call
-    /// `decide`.
-    bool begin(const char* on, std::int64_t now_ms, std::uint64_t seed, std::uint64_t player) {
-        return cairn_begin(rules_, on, now_ms, seed, player) == CAIRN_OK;
+    /// Begins an evaluation by name, of a trigger or of `timer.NAME`: `begin("wave").set("players", 4).decide()`.
+    /// Once warm, it allocates nothing while at most four evaluations or their answers are alive.
+    Evaluation begin(const char* on) {
+        Evaluation begun;
+        begun.lease_ = Lease::claim(spares_);
+        begun.ok_ = cairn_evaluation_begin(begun.lease_.get(), rules_, on) == CAIRN_OK;
+        return begun;
     }
-    bool set(const char* field, std::int64_t raw) { return cairn_set(rules_, field, raw) == CAIRN_OK; }
-    bool set_text(const char* field, const char* text) { return cairn_set_text(rules_, field, text) == CAIRN_OK; }
-    bool rate(const char* counter, std::uint32_t count) { return cairn_rate(rules_, counter, count) == CAIRN_OK; }
-    bool active(const char* timer, bool active) { return cairn_active(rules_, timer, active) == CAIRN_OK; }
-    Answer decide(Misses* misses = nullptr) {
-        return answer(misses, [&](const cairn_misses* kept, std::size_t count, cairn_answer* into) {
-            return cairn_decide(rules_, kept, count, into);
-        });
+    /// The same with a time (0 for the system clock), a seed and a player.
+    Evaluation begin(const char* on, std::int64_t now_ms, std::uint64_t seed, std::uint64_t player) {
+        Evaluation begun = begin(on);
+        if (now_ms != 0) begun.now_ms(now_ms);
+        begun.seed(seed).player(player);
+        return begun;
     }
 
-    /// Rolls a loot table; conditional entries are excluded.
+    /// Rolls a loot table with a seed. For one with conditional entries, see `Evaluation::roll`.
     Answer roll(const char* table, std::uint32_t count, std::uint64_t seed, Misses* misses = nullptr) {
-        return answer(misses, [&](const cairn_misses* kept, std::size_t kept_count, cairn_answer* into) {
-            return cairn_roll(rules_, table, count, seed, kept, kept_count, into);
+        return Answer::of(misses, [&](const cairn_misses* kept, std::size_t kept_count, Answer& into) {
+            into.seed_ = seed;
+            return cairn_roll(rules_, table, count, seed, kept, kept_count, &into.raw_);
         });
     }
-    /// Rolls a loot table, evaluating conditional entries against the context started by `begin`.
-    Answer roll_begun(const char* table, std::uint32_t count, Misses* misses = nullptr) {
-        return answer(misses, [&](const cairn_misses* kept, std::size_t kept_count, cairn_answer* into) {
-            return cairn_roll_begun(rules_, table, count, kept, kept_count, into);
-        });
+    /// The same with a fresh seed.
+    Answer roll(const char* table, std::uint32_t count = 1) { return roll(table, count, cairn_fresh_seed()); }
+    // A template, so that a literal 0 is a seed.
+    template <typename Pity, typename = std::enable_if_t<std::is_same_v<Pity, Misses>>>
+    Answer roll(const char* table, std::uint32_t count, Pity* misses) {
+        return roll(table, count, cairn_fresh_seed(), misses);
     }
+
+    // These belong to the `Evaluation`. A call does not compile, and the message has the upgrade step.
+    template <bool IsAllowed = false, typename... Any>
+    bool set(Any&&...) { return moved<IsAllowed, bool>(); }
+    template <bool IsAllowed = false, typename... Any>
+    bool set_text(Any&&...) { return moved<IsAllowed, bool>(); }
+    template <bool IsAllowed = false, typename... Any>
+    bool rate(Any&&...) { return moved<IsAllowed, bool>(); }
+    template <bool IsAllowed = false, typename... Any>
+    bool active(Any&&...) { return moved<IsAllowed, bool>(); }
+    template <bool IsAllowed = false, typename... Any>
+    Answer decide(Any&&...) { return moved<IsAllowed, Answer>(); }
+    template <bool IsAllowed = false, typename... Any>
+    Answer roll_begun(Any&&...) { return moved<IsAllowed, Answer>(); }
 
 private:
-    template <typename Ask>
-    Answer answer(Misses* misses, const Ask& ask) {
-        const std::vector<cairn_misses> lent = misses ? misses->lend() : std::vector<cairn_misses>();
-        Answer answer;
-        answer.made_ = ask(lent.data(), lent.size(), &answer.raw_) == CAIRN_OK;
-        if (misses && answer.made_) misses->keep(answer.raw_);
-        return answer;
+    template <bool IsAllowed, typename Result>
+    static Result moved() {
+        static_assert(IsAllowed, "keep the result of `begin`, and call this on it: `auto evaluation = rules.begin(...); "
+                                 "evaluation.set(...); evaluation.decide()`. `roll_begun` is `evaluation.roll`");
+        return {};
+    }
+    cairn_status opened(cairn_status status) {
+        if (status != CAIRN_OK) return status;
+        for (Lease& spare : spares_) spare = Lease::create();
+        return status;
     }
 
     cairn_rules* rules_ = nullptr;
     bool is_pinned_ = false;
+    /// The native evaluations that `begin` reuses. Empty unless it is open.
+    std::array<Lease, 4> spares_;
 };
 
 /// The final result of one publish; see `cairn_receipt`. It owns its strings.

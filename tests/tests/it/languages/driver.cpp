@@ -44,8 +44,19 @@ static std::string missed(const cairn::Misses& misses) {
     return all.empty() ? "" : " ; pity" + all;
 }
 
+/// Names the omitted input, if that is why the last call failed.
+static std::string refusal() {
+    const std::string message = cairn::Rules::error();
+    for (const std::string needs : {"needs `", "needs the counter `"}) {
+        const auto at = message.find(needs);
+        if (at == std::string::npos) continue;
+        const std::string rest = message.substr(at + needs.size());
+        return "omitted " + rest.substr(0, rest.find('`'));
+    }
+    return "refused";
+}
+
 static std::string decided(const cairn::Answer& answer, const cairn::Misses& misses) {
-    if (!answer) return "refused";
     std::string all = "fired=" + joined(answer.fired());
     if (!answer.off().empty()) all += " off=" + joined(answer.off());
     for (const auto outcome : answer.outcomes()) {
@@ -71,54 +82,122 @@ static std::uint64_t id(const Words& words, const std::string& name) { return st
 /// What all generated contexts have.
 template <typename Context>
 static bool common(Context& context, const Words& words) {
-    context.seed(id(words, "seed"));
-    context.player(id(words, "player"));
+    if (words.count("seed")) context.seed(id(words, "seed"));
+    if (words.count("player")) context.player(id(words, "player"));
     if (words.count("rate.logins")) context.rate_logins(id(words, "rate.logins"));
+    if (words.count("rate.presents")) context.rate_presents(id(words, "rate.presents"));
     if (words.count("active.night_hunt")) context.active_night_hunt(number(words, "active.night_hunt") == 1);
     if (words.count("active.tide")) context.active_tide(number(words, "active.tide") == 1);
     if (words.count("active.bell")) context.active_bell(number(words, "active.bell") == 1);
-    return context.now_ms(number(words, "now"));
+    return !words.count("now") || context.now_ms(number(words, "now"));
 }
 
-static std::string boss_kill(cairn::Rules& rules, const Words& words, cairn::Misses& misses) {
-    cairn::cases::BossKillContext context;
+static bool common(cairn::cases::BossKillContext& context, const Words& words) {
     // A field that is missing is left unset, and the context has no bytes then.
-    bool fits = common(context, words);
+    bool fits = common<>(context, words);
     if (words.count("level")) fits = fits && context.set_level(number(words, "level"));
     if (words.count("zone")) fits = fits && context.set_zone(static_cast<cairn::cases::Zone>(number(words, "zone")));
     if (words.count("first")) fits = fits && context.set_first(number(words, "first") == 1);
     if (words.count("took")) fits = fits && context.set_took(number(words, "took"));
     if (words.count("share")) fits = fits && context.set_share(number(words, "share"));
     if (words.count("born")) fits = fits && context.set_born(number(words, "born"));
-    return fits ? decided(rules.eval(context, &misses), misses) : "refused";
+    return fits;
 }
 
-static std::string login(cairn::Rules& rules, const Words& words, cairn::Misses& misses) {
-    cairn::cases::LoginContext context;
-    return common(context, words) ? decided(rules.eval(context, &misses), misses) : "refused";
-}
-
-static bool begin(cairn::Rules& rules, const std::string& on, const Words& words) {
-    if (!rules.begin(on.c_str(), number(words, "now"), id(words, "seed"), id(words, "player"))) return false;
+static cairn::Evaluation begin(cairn::Rules& rules, const std::string& on, const Words& words) {
+    cairn::Evaluation evaluation = rules.begin(on.c_str());
     for (const auto& [name, value] : words) {
-        if (name == "now" || name == "seed" || name == "player" || name == "count" || name == "on") continue;
-        const bool is_timer = name.compare(0, 7, "active.") == 0;
-        if (!(is_timer ? rules.active(name.c_str() + 7, value == "1") : rules.set(name.c_str(), std::stoll(value)))) return false;
+        if (name == "now") evaluation.now_ms(std::stoll(value));
+        else if (name == "seed") evaluation.seed(std::stoull(value));
+        else if (name == "player") evaluation.player(std::stoull(value));
+        else if (name.compare(0, 7, "active.") == 0) evaluation.active(name.c_str() + 7, value == "1");
+        else if (name.compare(0, 5, "rate.") == 0) evaluation.rate(name.c_str() + 5, static_cast<std::uint32_t>(std::stoul(value)));
+        else if (name != "count" && name != "on" && name != "pity") evaluation.set(name.c_str(), std::stoll(value));
     }
-    return true;
+    return evaluation;
 }
 
-/// Two threads get their own answers or errors, until the version has changed.
+/// Answers `eval` or `roll` with `call`, which returns nothing if a generated setter refuses a value.
+template <typename Call>
+static std::string ask(const std::string& kind, Words words, const cairn::Misses& stored, const Call& call) {
+    std::uint64_t seed = 0;
+    bool is_made = false;
+    const auto once = [&]() -> std::string {
+        cairn::Misses misses = stored;
+        const std::optional<cairn::Answer> answer = call(words, words.count("pity") ? nullptr : &misses);
+        if (!(is_made = answer && *answer)) return answer ? refusal() : "refused";
+        seed = answer->seed();
+        if (words.count("seed") && seed != id(words, "seed")) return "another seed";
+        return kind == "roll" ? "loot=" + fallen(answer->drops()) + missed(misses) : decided(*answer, misses);
+    };
+    const std::string first = once();
+    if (!is_made || words.count("seed")) return first;
+    const std::uint64_t first_seed = seed;
+    once();
+    if (seed == first_seed) return "the same seed";
+    words["seed"] = std::to_string(first_seed);
+    return once() == first ? "fresh" : "another replay";
+}
+
+/// Returns `by_name` if the generated context agrees with it.
+template <typename Context>
+static std::string generated(cairn::Rules& rules, const Words& asked, const cairn::Misses& stored, const std::string& by_name) {
+    const std::string typed = ask("eval", asked, stored, [&](const Words& words, cairn::Misses* misses) {
+        Context context;
+        return common(context, words) ? std::optional(rules.eval(context, misses)) : std::nullopt;
+    });
+    return typed == by_name ? typed : "generated: " + typed + ", by name: " + by_name;
+}
+
+static std::string evaluate(cairn::Rules& rules, const std::string& kind, const std::string& what, const Words& asked,
+                            const cairn::Misses& stored) {
+    const std::string by_name = ask(kind, asked, stored, [&](const Words& words, cairn::Misses* misses) {
+        if (kind == "eval") return begin(rules, what, words).decide(misses);
+        const auto count = static_cast<std::uint32_t>(id(words, "count"));
+        if (words.count("on")) return begin(rules, words.at("on"), words).roll(what.c_str(), count, misses);
+        if (words.count("seed")) return rules.roll(what.c_str(), count, id(words, "seed"), misses);
+        return rules.roll(what.c_str(), count, misses);
+    });
+    using namespace cairn::cases;
+    if (what == BossKillContext::name) return generated<BossKillContext>(rules, asked, stored, by_name);
+    if (what == LoginContext::name) return generated<LoginContext>(rules, asked, stored, by_name);
+    if (what == RedeemContext::name) return generated<RedeemContext>(rules, asked, stored, by_name);
+    return by_name;
+}
+
+static bool greets(const cairn::Answer& answer, std::uint32_t logins) {
+    return decided(answer, {}).find("logins=" + std::to_string(logins) + " ") != std::string::npos;
+}
+
+/// Interleaves more evaluations than the rules reuse, and finishes them after the rules are closed.
+static bool interleaves(cairn::Rules rules) {
+    std::vector<cairn::Evaluation> all;
+    for (std::uint32_t at = 0; at < 6; ++at) all.push_back(rules.begin("login", 1, 1, 1).rate("logins", at % 4));
+    for (const auto outcome : rules.begin("login").player(1).rate("logins", 3).decide().outcomes()) {
+        if (!rules.begin("login").player(1).rate("logins", 2).decide()) return false;
+        if (outcome.label == "greeting" && outcome.find("logins")->second != 3) return false;
+    }
+    if (rules.begin("login", 1, 1, 1).rate("nobody", 1).rate("logins", 1).decide()) return false;
+    if (text(cairn::Rules::error()).find("`nobody`") == std::string::npos) return false;
+    rules.close();
+    for (std::uint32_t at = 0; at < 6; ++at) {
+        if (!greets(all[at].decide(), at % 4)) return false;
+    }
+    return !rules.begin("login");
+}
+
+/// Two threads get their own answers, until the version has changed. Only `begin` needs the handle.
 static std::string share(cairn::Rules& rules) {
+    if (!interleaves(rules.pinned())) return "another evaluation's answer";
     std::atomic<bool> changed{false}, wrong{false};
     const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(60);
     const auto work = [&](std::uint32_t caller) {
         for (int answers = 0; !changed && std::chrono::steady_clock::now() < deadline;) {
-            if (!rules.begin("login", 1, 1, 1) || !rules.rate("logins", caller)) continue;
-            const auto found = rules.decide();
+            auto evaluation = rules.begin("login", 1, 1, 1);
+            if (!evaluation) continue;
+            const auto found = std::move(evaluation).rate("logins", caller).decide();
             std::this_thread::yield();
-            if (!found) continue;
-            if (decided(found, {}).find("logins=" + std::to_string(caller)) == std::string::npos) wrong = true;
+            if (!greets(found, caller)) wrong = true;
             if (++answers > 100 && rules.update()) changed = true;
         }
     };
@@ -186,18 +265,8 @@ static std::string answer(cairn::Rules& rules, const std::string& kind, const st
         const auto found = pinned.param_for(what.c_str(), player("player"), number(words, "now"));
         return found ? content::show(found->value) + " variant=" + text(found->variant) : "refused";
     }
-    if (kind == "roll") {
-        const auto count = static_cast<std::uint32_t>(id(words, "count"));
-        const bool judged = words.count("on") > 0;
-        if (judged && !begin(rules, words.at("on"), words)) return "refused";
-        const auto rolled = judged ? rules.roll_begun(what.c_str(), count, &misses)
-                                   : rules.roll(what.c_str(), count, id(words, "seed"), &misses);
-        return rolled ? "loot=" + fallen(rolled.drops()) + missed(misses) : "refused";
-    }
-    if (kind != "eval") return content::answer(rules.pin(), kind, what, words);
-    if (what == cairn::cases::BossKillContext::name) return boss_kill(rules, words, misses);
-    if (what == cairn::cases::LoginContext::name) return login(rules, words, misses);
-    return begin(rules, what, words) ? decided(rules.decide(&misses), misses) : "refused";
+    if (kind == "eval" || kind == "roll") return evaluate(rules, kind, what, words, misses);
+    return content::answer(rules.pin(), kind, what, words);
 }
 
 int main(int count, char** arguments) {
