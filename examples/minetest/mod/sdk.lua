@@ -28,7 +28,7 @@ end
 
 local channel = setting("cairn_channel")
 local opened = ffi.new("cairn_rules *[1]")
-check(lib.cairn_open(agent, channel, "@host", "@host", nil, opened))
+check(lib.cairn_open(agent, channel, nil, nil, nil, opened))
 local rules = opened[0]
 
 local cairn = {}
@@ -52,7 +52,7 @@ function cairn.roll(loot_table)
         return nil
     end
     local answer = ffi.new("cairn_answer")
-    if lib.cairn_roll(rules, loot_table, 1, math.random(2 ^ 48), nil, 0, answer) ~= lib.CAIRN_OK then
+    if lib.cairn_roll(rules, loot_table, 1, lib.cairn_fresh_seed(), nil, 0, answer) ~= lib.CAIRN_OK then
         lib.cairn_signal(rules, false, ffi.string(lib.cairn_error()))
         return nil
     end

@@ -1,7 +1,7 @@
 """Cairn for Python: game rules from local memory.
 
-A :class:`Rules` reads the version that the local agent has activated on one channel. Calls from
-threads and tasks that share one are serialized. See docs/games.md.
+A :class:`Rules` reads the version that the local agent has activated on one channel. Threads and
+tasks may share one. See docs/games.md.
 """
 
 from __future__ import annotations
@@ -12,23 +12,21 @@ import inspect as _inspect
 import os as _os
 import sys as _sys
 import threading as _threading
-import time as _time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from . import _fork, _native
 from ._content import Cell, Content, Row, Table
 from ._error import RulesError
 from ._error import check as _check
-from ._inputs import default_seed as _default_seed
+from ._evaluation import Evaluation as _Evaluation
 from ._inputs import player_id
 from ._native import Agent, Kind, Status
 from ._native import decode as _text
 from ._request import RequestScope
 from ._request import is_failure as _is_failure
-from ._values import EPOCH, MILLISECOND, Plain, Resolved, Value
+from ._values import MILLISECOND, Plain, Resolved, Value
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -60,7 +58,7 @@ __all__ = [
 ]
 
 HOST: Final = "@host"
-"""In place of a zone or shard, selects that of the host's agent."""
+"""In place of a zone or shard, selects that of the host's agent, as None does."""
 
 _TIMEOUT_MAX: Final = 86_400
 _Item = TypeVar("_Item")
@@ -105,6 +103,8 @@ class Answer:
     """All drops, in outcome order."""
     misses: Misses = field(default_factory=dict)
     """The updated pity counters. Store them with the player in place of the previous ones."""
+    seed: int = 0
+    """The seed of its draws. Pass it back, with the same inputs, to replay them."""
 
 
 @dataclass(frozen=True)
@@ -131,19 +131,6 @@ class Backend:
     """The reason for a fallback to the interpreter."""
 
 
-def _plain(value: Plain) -> str:
-    """Format a value in the syntax of the rule language."""
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, Decimal):
-        return format(value, "f")
-    if isinstance(value, _dt.timedelta):
-        return f"{value // MILLISECOND}ms"
-    if isinstance(value, _dt.datetime):
-        return str((value - EPOCH) // MILLISECOND)
-    return str(value)
-
-
 def _value(value: _native.Value) -> Value:
     return Value(_text(value.name), Kind(value.kind), value.raw, _text(value.text))
 
@@ -163,7 +150,7 @@ def _outcome(outcome: _native.Outcome) -> Outcome:
     )
 
 
-def _answer(answer: _native.Answer) -> Answer:
+def _answer(answer: _native.Answer, seed: int) -> Answer:
     missed = (answer.misses[at] for at in range(answer.misses_count))
     return Answer(
         [_text(answer.fired[at]) for at in range(answer.fired_count)],
@@ -171,11 +158,13 @@ def _answer(answer: _native.Answer) -> Answer:
         [_outcome(answer.outcomes[at]) for at in range(answer.outcome_count)],
         _drops(answer.drops, answer.drop_count),
         {(_text(one.table), _text(one.entry)): one.misses for one in missed},
+        seed,
     )
 
 
-def _lend(misses: Mapping[tuple[str, str], int] | None) -> tuple[Any, int]:
-    known = misses or {}
+def _lend(known: Mapping[tuple[str, str], int] | None) -> tuple[Any, int]:
+    if not known:
+        return None, _native.NO_MISSES if known is None else 0
     lent: Any = (_native.Misses * len(known))()
     # The structures lead to these bytes.
     lent.kept = [(table.encode(), entry.encode()) for table, entry in known]
@@ -205,14 +194,11 @@ def _handled_error() -> BaseException | None:
 class Rules:
     """The rules of one channel.
 
-    Threads, async tasks and signal handlers may share it, and each gets its own answer. Calls take
-    turns, so use one per thread for the best performance.
+    Threads, async tasks and signal handlers may share it, and each gets its own answer.
     """
 
     _is_service = False
     """Whether :meth:`serve_requests` was called."""
-    _has_context = False
-    """Whether the library may still hold the context of the last evaluation."""
 
     def __init__(
         self,
@@ -225,7 +211,7 @@ class Rules:
     ) -> None:
         """Open ``RULESET/NAME`` in an agent's state directory.
 
-        ``zone`` and ``shard`` select parameter overrides; :data:`HOST` is the agent's own.
+        ``zone`` and ``shard`` select parameter overrides; each defaults to the agent's own.
         ``bundle`` is a fallback file shipped with the game, built by ``cairn build --out``. Its
         rules apply until an agent activates a version.
         """
@@ -234,27 +220,10 @@ class Rules:
         encoded = [None if text is None else _os.fspath(text).encode() for text in texts]
         _check(_native.library.cairn_open(*encoded, _native.byref(handle)))
         self._handle = _fork.RulesHandle(handle, is_pinned=False)
+        self._spares: list[_Evaluation] = []
 
     def _run(self, function: Callable[..., int], *arguments: object) -> None:
         self._handle.call(lambda handle: _check(function(handle, *arguments)))
-
-    def _read(self, work: Callable[[_native.Handle], _Item]) -> _Item:
-        """Run a call that needs no context, and that updates a process with only streams open."""
-        if not RequestScope._has_streamed:
-            return self._handle.call(work)
-
-        def updated(handle: _native.Handle) -> _Item:
-            self._discard_context(handle)
-            return work(handle)
-
-        return self._handle.call(updated)
-
-    def _discard_context(self, handle: _native.Handle) -> None:
-        """Let the library update: it keeps the version of a context, because rolls may follow."""
-        # An interrupted call still needs its context.
-        if self._has_context and RequestScope._has_streamed and self._handle.depth == 1:
-            _native.library.cairn_end(handle)
-            self._has_context = False
 
     def pinned(self) -> Rules:
         """Return rules that stay on the version in effect, for one match.
@@ -263,9 +232,10 @@ class Rules:
         crash.
         """
         handle, call = _native.Handle(), _native.library.cairn_open_pinned
-        self._read(lambda rules: _check(call(rules, _native.byref(handle))))
+        self._run(call, _native.byref(handle))
         pinned = Rules.__new__(Rules)
         pinned._handle = _fork.RulesHandle(handle, is_pinned=True)
+        pinned._spares = []
         return pinned
 
     def finish(self) -> None:
@@ -293,6 +263,7 @@ class Rules:
         main = _threading.main_thread()
         is_exiting = _threading.get_ident() == main.ident and not main.is_alive()
         self._handle.close(orderly=not (failed or is_exiting), failed=failed)
+        self._spares.clear()
 
     def __enter__(self) -> Rules:
         """Close it when the block ends."""
@@ -358,7 +329,7 @@ class Rules:
                 _check(begin(handle, _native.byref(changed), _native.byref(raw)))
 
         self._handle.call(work)
-        return RequestScope(raw, changed=changed.value)
+        return RequestScope(raw, changed=self._follow(changed.value))
 
     def update(self) -> bool:
         """Poll for a new version; call it about once a frame.
@@ -381,7 +352,13 @@ class Rules:
                 _check(function(handle, _native.byref(changed)))
             return changed.value
 
-        return self._handle.call(work)
+        return self._follow(self._handle.call(work))
+
+    def _follow(self, is_changed: bool) -> bool:
+        """Release the previous version, which spare evaluations keep mapped."""
+        if is_changed:
+            self._spares.clear()
+        return is_changed
 
     def signal(self, ok: bool, reason: str = "") -> None:
         """Report the game's own verdict on the version in effect.
@@ -408,7 +385,7 @@ class Rules:
                 live.stale_ms * MILLISECOND,
             )
 
-        return self._read(work)
+        return self._handle.call(work)
 
     def backend(self) -> Backend:
         """Return whether the version in effect runs as machine code, and if not, why."""
@@ -423,7 +400,7 @@ class Rules:
     def pin(self) -> Content:
         """Pin the version in effect, to read its content. Pin again if ``update`` returns True."""
         pinned, call = _native.Handle(), _native.library.cairn_pin
-        self._read(lambda handle: _check(call(handle, _native.byref(pinned))))
+        self._run(call, _native.byref(pinned))
         return Content(pinned)
 
     def param(self, name: str) -> Value:
@@ -437,7 +414,7 @@ class Rules:
             _check(call(handle, name.encode(), _native.byref(value)))
             return _value(value)
 
-        return self._read(work)
+        return self._handle.call(work)
 
     def param_for(self, name: str, player: int | UUID | str, now_ms: int = 0) -> Resolved[Plain]:
         """Return a parameter's Python value and its variant, for a player (0 for none).
@@ -451,7 +428,7 @@ class Rules:
             _check(call(handle, name.encode(), player_id(player), now_ms, *into))
             return Resolved(_value(value).value, _text(variant))
 
-        return self._read(work)
+        return self._handle.call(work)
 
     def eval(
         self,
@@ -460,28 +437,21 @@ class Rules:
         *,
         now_ms: int | None = None,
         seed: int | None = None,
-        player: int | UUID | str = 0,
+        player: int | UUID | str | None = None,
         rates: Mapping[str, int] | None = None,
         active: Mapping[str, bool] | None = None,
         misses: Mapping[tuple[str, str], int] | None = None,
     ) -> Answer:
         """Evaluate the rules on a trigger, or on a timer as ``timer.NAME``.
 
-        Every field of the trigger is required. Unless they are given, timers follow their schedules
-        at ``now_ms`` (default: the system clock) and counters are 0.
-
-        ``seed`` determines every draw. Omitting it means 0, and warns once per process.
+        Every field of the trigger is required. ``now_ms`` defaults to the system clock, timers to
+        their schedules, and ``seed`` to a fresh one, which the answer has. ``player``, each counter
+        in ``rates``, and ``misses`` are required if a rule reads them. A new player's misses are
+        ``{}``.
         """
-        seed = _default_seed() if seed is None else seed
-        lent, count = _lend(misses)
-        answer, call = _native.Answer(), _native.library.cairn_decide
-
-        def work(handle: _native.Handle) -> Answer:
-            self._begin(handle, on, fields or {}, now_ms, seed, player, rates or {}, active or {})
-            _check(call(handle, lent, count, _native.byref(answer)))
-            return _answer(answer)
-
-        return self._evaluate(work)
+        evaluation = self._begin(on)
+        evaluation.set(fields, now_ms, seed, player, rates, active)
+        return self._ask(evaluation, _native.library.cairn_evaluation_decide, *_lend(misses))
 
     def roll(
         self,
@@ -492,58 +462,45 @@ class Rules:
         misses: Mapping[tuple[str, str], int] | None = None,
         on: str | None = None,
         fields: Mapping[str, Plain] | None = None,
-        player: int | UUID | str = 0,
+        player: int | UUID | str | None = None,
         now_ms: int | None = None,
+        rates: Mapping[str, int] | None = None,
+        active: Mapping[str, bool] | None = None,
     ) -> Answer:
         """Roll a loot table, by its game id or its name in the rules.
 
-        Conditional entries are evaluated against the trigger ``on`` and its fields. Without ``on``
-        they are excluded. ``seed`` and ``player`` are as for :meth:`eval`.
+        A table with conditional entries requires the trigger ``on`` and its fields. The other
+        arguments are as for :meth:`eval`.
         """
-        seed = _default_seed() if seed is None else seed
-        lent, given = _lend(misses)
-        answer = _native.Answer()
-        library, name, into = _native.library, table.encode(), _native.byref(answer)
+        name, lent = table.encode(), _lend(misses)
+        if on is not None:
+            evaluation = self._begin(on)
+            evaluation.set(fields, now_ms, seed, player, rates, active)
+            return self._ask(evaluation, _native.library.cairn_evaluation_roll, name, count, *lent)
+        used = _native.library.cairn_fresh_seed() if seed is None else seed
 
         def work(handle: _native.Handle) -> Answer:
-            if on is None:
-                self._discard_context(handle)
-                status = library.cairn_roll(handle, name, count, seed, lent, given, into)
-            else:
-                self._begin(handle, on, fields or {}, now_ms, seed, player, {}, {})
-                status = library.cairn_roll_begun(handle, name, count, lent, given, into)
-            _check(status)
-            return _answer(answer)
+            if handle and self._handle.depth > 1:
+                # An interrupted call still needs its result.
+                with self.pinned() as pin:
+                    return pin.roll(table, count, seed=used, misses=misses)
+            answer, call = _native.Answer(), _native.library.cairn_roll
+            _check(call(handle, name, count, used, *lent, _native.byref(answer)))
+            return _answer(answer, used)
 
-        return self._evaluate(work)
+        return self._handle.call(work)
 
-    def _evaluate(self, work: Callable[[_native.Handle], Answer]) -> Answer:
-        with self._handle.lock:
-            if not self._handle.depth:
-                return self._handle.call(work)
-            # An interrupted call still needs its context and its result.
-            with self.pinned() as pin:
-                return pin._evaluate(work)
+    def _begin(self, on: str) -> _Evaluation:
+        try:
+            evaluation = self._spares.pop()
+        except IndexError:
+            evaluation = _Evaluation()
+        self._handle.call(lambda handle: evaluation.begin(handle, on))
+        return evaluation
 
-    def _begin(
-        self,
-        handle: _native.Handle,
-        on: str,
-        fields: Mapping[str, Plain],
-        now_ms: int | None,
-        seed: int,
-        player: int | UUID | str,
-        rates: Mapping[str, int],
-        active: Mapping[str, bool],
-    ) -> None:
-        library = _native.library
-        now = _time.time_ns() // 1_000_000 if now_ms is None else now_ms
-        self._discard_context(handle)
-        self._has_context = True
-        _check(library.cairn_begin(handle, on.encode(), now, seed, player_id(player)))
-        for name, value in fields.items():
-            _check(library.cairn_set_text(handle, name.encode(), _plain(value).encode()))
-        for name, count in rates.items():
-            _check(library.cairn_rate(handle, name.encode(), count))
-        for name, said in active.items():
-            _check(library.cairn_active(handle, name.encode(), said))
+    def _ask(self, evaluation: _Evaluation, call: Callable[..., int], *arguments: object) -> Answer:
+        raw, seed = _native.Answer(), _native.c_uint64()
+        _check(call(evaluation.raw, *arguments, _native.byref(raw), _native.byref(seed)))
+        answer = _answer(raw, seed.value)
+        self._spares.append(evaluation)
+        return answer

@@ -16,6 +16,6 @@ class RulesError(Exception):
 
 def check(status: int) -> None:
     """Raise the error of this thread's last call, if it failed."""
-    if status != Status.OK:
+    if status:
         text: bytes = library.cairn_error()
         raise RulesError(Status(status), text.decode())

@@ -22,7 +22,7 @@ from ctypes import (
 )
 from pathlib import Path
 
-__all__ = ["Handle", "byref", "c_bool", "decode", "library"]
+__all__ = ["Handle", "byref", "c_bool", "c_uint64", "decode", "library"]
 
 
 class Status(enum.IntEnum):
@@ -250,6 +250,7 @@ class File(Structure):
 
 
 Handle = c_void_p
+NO_MISSES = c_size_t(-1).value
 
 
 def _load() -> CDLL:
@@ -257,7 +258,7 @@ def _load() -> CDLL:
     name = names.get(sys.platform, "libcairn.so")
     library = CDLL(str(Path(__file__).with_name(name)))
     text, kept = c_char_p, (POINTER(Misses), c_size_t)
-    target = (c_uint64, c_int64)
+    target, seeded = (c_uint64, c_int64), (POINTER(Answer), POINTER(c_uint64))
     functions = {
         "cairn_open": (text, text, text, text, text, POINTER(Handle)),
         "cairn_open_pinned": (Handle, POINTER(Handle)),
@@ -272,17 +273,19 @@ def _load() -> CDLL:
         "cairn_param": (Handle, text, POINTER(Value)),
         "cairn_param_for": (Handle, text, *target, POINTER(Value), POINTER(Text)),
         "cairn_player_id": (text, c_size_t, POINTER(c_uint64)),
-        "cairn_begin": (Handle, text, c_int64, c_uint64, c_uint64),
-        "cairn_set_text": (Handle, text, text),
-        "cairn_rate": (Handle, text, c_uint32),
-        "cairn_active": (Handle, text, c_bool),
-        "cairn_decide": (Handle, *kept, POINTER(Answer)),
+        "cairn_evaluation_begin": (Handle, Handle, text),
+        "cairn_evaluation_set_time": (Handle, c_int64),
+        "cairn_evaluation_set_seed": (Handle, c_uint64),
+        "cairn_evaluation_set_player": (Handle, c_uint64),
+        "cairn_evaluation_set_text": (Handle, text, text),
+        "cairn_evaluation_rate": (Handle, text, c_uint32),
+        "cairn_evaluation_active": (Handle, text, c_bool),
+        "cairn_evaluation_decide": (Handle, *kept, *seeded),
+        "cairn_evaluation_roll": (Handle, text, c_uint32, *kept, *seeded),
         "cairn_roll": (Handle, text, c_uint32, c_uint64, *kept, POINTER(Answer)),
-        "cairn_roll_begun": (Handle, text, c_uint32, *kept, POINTER(Answer)),
         "cairn_pin": (Handle, POINTER(Handle)),
         "cairn_content_param": (Handle, text, text, POINTER(Cell)),
         "cairn_content_param_for": (Handle, text, text, *target, POINTER(Cell), POINTER(Text)),
-        "cairn_end": (Handle,),
         "cairn_content_file": (Handle, text, POINTER(File)),
         "cairn_content_table": (Handle, text, text, POINTER(Table)),
         "cairn_table_column": (POINTER(Table), text, text, c_bool, POINTER(c_size_t)),
@@ -297,7 +300,14 @@ def _load() -> CDLL:
         function.argtypes = arguments
         function.restype = c_int
     library.cairn_error.restype = c_char_p
-    for release in (library.cairn_close, library.cairn_unpin, library.cairn_request_long_lived):
+    library.cairn_evaluation_new.restype = Handle
+    library.cairn_fresh_seed.restype = c_uint64
+    for release in (
+        library.cairn_close,
+        library.cairn_evaluation_free,
+        library.cairn_unpin,
+        library.cairn_request_long_lived,
+    ):
         release.argtypes = (Handle,)
         release.restype = None
     for end in (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from http import HTTPStatus
-from typing import ClassVar, Final
+from typing import Final
 
 from ._native import Handle, library
 
@@ -14,9 +14,6 @@ SCOPE_KEY: Final = "cairn.request"
 
 class RequestScope:
     """One request, from :meth:`Rules.request` or the middleware."""
-
-    _has_streamed: ClassVar[bool] = False
-    """Whether this process has had a long-lived request."""
 
     def __init__(self, raw: Handle, *, changed: bool) -> None:
         """Take ownership of a request that has begun."""
@@ -32,7 +29,7 @@ class RequestScope:
 
     def set_long_lived(self) -> None:
         """Declare a long poll or a stream, which is never overdue."""
-        RequestScope._has_streamed = self._is_long_lived = True
+        self._is_long_lived = True
         library.cairn_request_long_lived(self._raw)
 
     def _end(self, *, raised: bool) -> None:

@@ -23,7 +23,7 @@ FIELDS: dict[str, Plain] = {"level": 10, "zone": "crypt", "first": False, "took"
 
 
 def _work(rules: Rules, caller: int) -> None:
-    answer = rules.eval("boss_kill", {"born": caller, **FIELDS}, seed=1)
+    answer = rules.eval("boss_kill", {"born": caller, **FIELDS}, seed=1, misses={})
     assert answer.outcomes[0].values["born"].raw == caller
 
 
@@ -132,6 +132,16 @@ class _Signals(unittest.TestCase):
         for run in _interruptions():
             run(lambda: _work(self.rules, 1), handler)
 
+    def test_a_handler_and_the_interrupted_call_get_their_own_drops(self) -> None:
+        expected = {seed: self.rules.roll("gems", 4, seed=seed) for seed in (1, 2)}
+        self.assertNotEqual(expected[1].drops, expected[2].drops)
+
+        def roll(seed: int) -> None:
+            self.assertEqual(self.rules.roll("gems", 4, seed=seed), expected[seed])
+
+        for run in _interruptions():
+            run(lambda: roll(1), lambda: roll(2))
+
     def test_a_handler_closes_rules(self) -> None:
         def evaluate() -> None:
             with pin, contextlib.suppress(RulesError):
@@ -142,6 +152,7 @@ class _Signals(unittest.TestCase):
             pin = self.rules.pinned()
             run(evaluate, pin.close)
             self.assertRaises(RulesError, pin.update)
+            self.assertRaises(RulesError, _work, pin, 1)
 
     def test_a_handler_closes_a_publisher_and_no_accepted_event_is_lost(self) -> None:
         accepted: list[int] = []

@@ -7,8 +7,10 @@ import atexit
 import contextlib
 import datetime as dt
 import os
+import re
 import sys
 from decimal import Decimal
+from typing import Any
 
 from cairn_game import HOST, Answer, Drop, Kind, Misses, Plain, Rules, RulesError, Value
 
@@ -74,39 +76,34 @@ def answer(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Mi
         has_player = kind in ("player", "param_for", "value_for")
         query = (kind, what, words)
         return read_for(rules, *query) if has_player else read(rules.pin(), *query)
-    common = {"now", "seed", "player", "count", "on"}
-    fields = {
+    first = ask(rules, kind, what, words, misses)
+    if "seed" not in words:
+        second = ask(rules, kind, what, words, misses)
+        replay = ask(rules, kind, what, {**words, "seed": str(first.seed)}, misses)
+        return "fresh" if first.seed != second.seed and replay == first else "stale"
+    assert first.seed == int(words["seed"])
+    return decided(first) if kind == "eval" else f"loot={fallen(first.drops)}{missed(first.misses)}"
+
+
+def ask(rules: Rules, kind: str, what: str, words: dict[str, str], misses: Misses) -> Answer:
+    """Evaluate or roll, with only the inputs that the line has."""
+    numbers = {"seed": "seed", "player": "player", "now": "now_ms"}
+    inputs: dict[str, Any] = {to: int(words[name]) for name, to in numbers.items() if name in words}
+    inputs["fields"] = {
         name: meant(name, int(raw))
         for name, raw in words.items()
-        if name not in common and "." not in name
+        if name not in (*numbers, "count", "on", "pity") and "." not in name
     }
-    seed, player, now = (int(words.get(name, "0")) for name in ("seed", "player", "now"))
+    for name, raw in words.items():
+        if name.startswith("rate."):
+            inputs.setdefault("rates", {})[name[5:]] = int(raw)
+        if name.startswith("active."):
+            inputs.setdefault("active", {})[name[7:]] = raw == "1"
+    if "pity" not in words:
+        inputs["misses"] = misses
     if kind == "roll":
-        rolled = rules.roll(
-            what,
-            int(words["count"]),
-            seed=seed,
-            misses=misses,
-            on=words.get("on"),
-            fields=fields,
-            player=player,
-            now_ms=now,
-        )
-        return f"loot={fallen(rolled.drops)}{missed(rolled.misses)}"
-    rates = {name[5:]: int(raw) for name, raw in words.items() if name.startswith("rate.")}
-    active = {name[7:]: raw == "1" for name, raw in words.items() if name.startswith("active.")}
-    return decided(
-        rules.eval(
-            what,
-            fields,
-            now_ms=now,
-            seed=seed,
-            player=player,
-            rates=rates,
-            active=active,
-            misses=misses,
-        )
-    )
+        return rules.roll(what, int(words["count"]), on=words.get("on"), **inputs)
+    return rules.eval(what, **inputs)
 
 
 def follow(rules: Rules, kind: str) -> str:
@@ -212,8 +209,9 @@ def main() -> None:
             end(places[place], what)
         try:
             print(answer(places[place], kind, what, words, misses), flush=True)
-        except RulesError:
-            print("refused", flush=True)
+        except RulesError as error:
+            omitted = re.search(r"needs (?:the counter )?`(\w+)`", str(error))
+            print(f"omitted {omitted[1]}" if omitted else "refused", flush=True)
     for rules in places.values():
         rules.close()
 

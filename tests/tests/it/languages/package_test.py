@@ -1,13 +1,13 @@
 """Tests of the wheel that the shared cases cannot express. They use the agent at CAIRN_GAMES."""
 
 import datetime as dt
+import functools
 import multiprocessing
 import os
 import subprocess
 import sys
 import threading
 import unittest
-import warnings
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
@@ -89,35 +89,27 @@ class _Package(unittest.TestCase):
         self.assertTrue(Value("home", Kind.ENUM, 0, "meadow"))
         self.assertTrue(Value("wait", Kind.DURATION, 2**63 - 1, ""))
 
-    def test_an_omitted_seed_warns_once(self) -> None:
-        def check(call: Callable[..., object], name: str) -> None:
-            with warnings.catch_warnings(record=True) as caught:
-                warnings.simplefilter("always")
-                seeded = call(name, now_ms=0, seed=0)
-                self.assertEqual(caught, [])
-                for _ in range(2):
-                    self.assertEqual(call(name, now_ms=0), seeded)
-            self.assertEqual([warning.filename for warning in caught], [__file__])
+    def test_forked_workers_draw_other_seeds(self) -> None:
+        seeds: multiprocessing.SimpleQueue[int] = multiprocessing.get_context("fork").SimpleQueue()
 
-        self.run_worker(lambda: check(self.rules.eval, "login"))
-        self.run_worker(lambda: check(self.rules.roll, "chest"))
+        def draw() -> None:
+            seeds.put(self.rules.eval("visit").seed)
+            seeds.put(self.rules.roll("gems").seed)
 
-    def test_an_omitted_seed_does_not_raise_when_warnings_are_errors(self) -> None:
-        def check() -> None:
-            with warnings.catch_warnings(), self.assertLogs("cairn_game") as logs:
-                warnings.simplefilter("error")
-                self.rules.roll("chest", now_ms=0)
-            self.assertIn("no seed was given", logs.output[0])
-
-        self.run_worker(check)
+        draw()
+        self.run_worker(draw)
+        self.run_worker(draw)
+        draw()
+        self.assertEqual(len({seeds.get() for _ in range(8)}), 8)
 
     def test_a_uuid_is_the_same_player_as_in_the_api(self) -> None:
+        login = functools.partial(self.rules.eval, "login", now_ms=0, seed=1, rates={"logins": 0})
         for digit in range(10):
             text = f"123E4567-e89b-12d3-a456-42661417400{digit}"
             self.assertEqual(player_id(text), 0xB6680701FC8C52D3 ^ digit)
-            expected = self.rules.eval("login", now_ms=0, seed=1, player=player_id(text))
+            expected = login(player=player_id(text))
             for uuid in (text, UUID(text)):
-                self.assertEqual(self.rules.eval("login", now_ms=0, seed=1, player=uuid), expected)
+                self.assertEqual(login(player=uuid), expected)
 
     def test_rules_and_reads_identify_a_player_alike(self) -> None:
         players: list[int | UUID | str] = [17, UUID("9f1c2d3e-0a1b-4c2d-8000-00805f9b34fb"), "zoë"]
