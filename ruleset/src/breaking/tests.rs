@@ -158,7 +158,11 @@ fn each_change_yields_exactly_the_expected_findings() {
         ),
         ("hunt@1", "hunt@2", &[], &["context-lowered"]),
         ("hunt@1", "raid@1", &["context-renamed"], &["context-renamed"]),
-        ("  pity \"crown\" { after = 9 }\n", "", &["pity-removed"], &[]),
+        // Two triggers and a direct roll need the pity.
+        ("  pity \"crown\" { after = 9 }\n", "", &["pity-removed"], &["input-needed"; 3]),
+        ("rule \"drop\" {", "rule \"drop\" {\n  when = bucket(9) < 2", &["input-needed"], &[]),
+        ("rule \"drop\" {", "rule \"drop\" {\n  when = rate(kills) < 2", &["input-needed"], &[]),
+        ("rule \"drop\" {", "rule \"drop\" {\n  when = chance(0.5)", &[], &[]),
         ("after = 9", "after = 4", &[], &[]),
         ("  id = \"game:rare\"\n", "", &["table-id-removed"], &[]),
         ("timer \"day\" { every = \"2h\" }\n", "", &["timer-removed"], &[]),

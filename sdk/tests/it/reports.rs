@@ -78,6 +78,21 @@ fn reads_are_counted_apart_from_evaluations() {
 }
 
 #[test]
+fn a_name_that_was_read_is_reported_again_to_a_restarted_agent() {
+    let state = private_dir();
+    activate(state.path(), 1, &program(1));
+    let listener = UnixListener::bind(socket_path(state.path())).expect("a socket");
+    let reader = Reader::open(state.path(), CHANNEL).expect("a live version");
+    let version = reader.pin();
+    let name = version.image().params().next().unwrap().name;
+    assert!(version.param_index("gone").is_none() && version.param_index(name).is_some());
+    for _ in 0..2 {
+        let mut counts = accept(&listener).flat_map(|report| report.batch.counts);
+        assert_eq!(counts.find(|one| one.kind == 12).unwrap().name, format!("param.{name}"));
+    }
+}
+
+#[test]
 fn pins_report_through_their_parent_and_keep_each_others_alarms() {
     let (mut reader, mut reports) = open();
     let mut pins = [reader.pinned().unwrap(), reader.pinned().unwrap()];

@@ -213,3 +213,6 @@ pub async fn preview(
     let client = client.with_timeout(surveys.saturating_add(PREVIEW_MARGIN));
     client.post(&format!("/v1/channels/{channel}/preview"), &[], body).await
 }
+
+#[cfg(test)]
+mod tests;

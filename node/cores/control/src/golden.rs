@@ -540,3 +540,11 @@ fn report_with_held_cursors() {
     let bytes = golden("report-held-cursors.bin", &report.clone().encode(false));
     assert_eq!(Report::decode(&bytes), Some(report));
 }
+
+#[test]
+fn report_with_a_tolerated_omission() {
+    let omissions = [("h/p".to_owned(), "why".to_owned())].into();
+    let report = Report { level: 12, omissions, ..Report::default() };
+    let bytes = golden("report-omissions.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
+}

@@ -55,6 +55,7 @@ const PERMISSIONS: &[(&str, &str)] = &[
     ("GET /v1/channels/{ruleset}/{name}/rollout", "pob"),
     ("GET /v1/channels/{ruleset}/{name}/traffic", "pob"),
     ("POST /v1/channels/{ruleset}/{name}/preview", "pob"),
+    ("POST /v1/channels/{ruleset}/{name}/uses", "pob"),
     ("GET /v1/versions", "pob"),
     ("GET /v1/versions?ruleset=hunt&channel=race/prod", "pob"),
     ("GET /v1/heads/{digest}", "pobPOB"),

@@ -164,6 +164,7 @@ async fn each_role_is_authorized_only_for_its_routes() {
         ("GET", "/v1/channels/hunt/prod/rollout", "reader"),
         ("GET", "/v1/channels/hunt/prod/traffic", "reader"),
         ("POST", "/v1/channels/hunt/prod/preview", "reader"),
+        ("POST", "/v1/channels/hunt/prod/uses", "reader"),
         ("POST", "/v1/signals", "publisher"),
         ("GET", "/v1/kills", "reader"),
         ("POST", "/v1/kills", "reader"),

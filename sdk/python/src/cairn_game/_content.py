@@ -108,6 +108,15 @@ class _Columns(dict[str, int]):
     def __init__(self, table: _native.Table) -> None:
         super().__init__()
         self._table = table
+        self.unreported: dict[str, str] = {}
+
+    def read(self, name: str) -> int:
+        """Return a column's index, and report the first read by name to the agent."""
+        # `dict(row)` and loops pass the stored name itself. They say nothing about what is used.
+        if self.unreported.get(name, name) is not name:
+            self.unreported.pop(name, None)
+            library.cairn_table_column(byref(self._table), name.encode(), None, True, None)
+        return self[name]
 
     def __missing__(self, name: str) -> NoReturn:
         # The library counts the failed read.
@@ -129,7 +138,8 @@ class Table(Mapping[Any, "Row"]):
         column = _native.Column()
         for index in range(table.column_count):
             check(library.cairn_table_column_at(byref(table), index, byref(column)))
-            self._columns[decode(column.name)] = index
+            name = decode(column.name)
+            self._columns[name], self._columns.unreported[name] = index, name
 
     @property
     def columns(self) -> list[str]:
@@ -164,14 +174,14 @@ class Table(Mapping[Any, "Row"]):
 class Row(Mapping[str, Cell]):
     """A row: a read-only mapping from column names to cells. An unknown column raises KeyError."""
 
-    def __init__(self, content: Content, columns: Mapping[str, int], row: _native.Row) -> None:
+    def __init__(self, content: Content, columns: _Columns, row: _native.Row) -> None:
         """Wrap a row of this content."""
         self._content, self._columns, self._row = content, columns, row
 
     def __getitem__(self, column: str) -> Cell:
         """Read a cell."""
         cell = _native.Cell()
-        check(library.cairn_row_cell(byref(self._row), self._columns[column], byref(cell)))
+        check(library.cairn_row_cell(byref(self._row), self._columns.read(column), byref(cell)))
         if cell.kind == _EMPTY:
             return None
         return _items(cell) if cell.kind == _LIST else _single(cell)

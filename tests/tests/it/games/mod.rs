@@ -2,6 +2,7 @@
 
 mod gates;
 mod health;
+mod inputs;
 mod loading;
 mod on_call;
 mod preview;

@@ -98,11 +98,9 @@ impl BreakingCheck {
         let checked = match self.0.take() {
             Some(known) if known.pair == pair => known,
             _ => {
-                let before = compare::download(agent, old, true).await?;
-                let comparison = compare::breaking_changes(
-                    &before,
-                    &compare::download(agent, new, true).await?,
-                )?;
+                let downloads = compare::Downloads::new(agent, [old, new]);
+                let (before, after) = (downloads.get(old).await?, downloads.get(new).await?);
+                let comparison = compare::breaking_changes(&before, &after)?;
                 if let Some(Break { description, .. }) = comparison.breaks.first() {
                     tracing::warn!(
                         new.version,
