@@ -222,10 +222,10 @@ fn a_mistake_in_the_old_version_does_not_block_its_fix() {
         std::fs::write(versions.path(name).join("gem.rules.hcl"), rule).unwrap();
     }
     let (old, new) = (versions.arg("old"), versions.arg("new"));
-    assert!(cairn().ok(&["plan", &old, &new]).contains("trigger.party / 100.0"));
+    assert!(cairn().exits(3, &["plan", &old, &new]).contains("does not fire before, fires now"));
     assert_eq!(cairn().ok(&["breaking", &old, &new]).trim_end(), "nothing breaks");
-    for line in ["check old", "build old", "plan new old"] {
-        cairn().dir(&versions.dir).exits(3, line);
+    for line in ["build old", "plan new old"] {
+        cairn().dir(&versions.dir).fails(3, line, &["error[C0611]"]);
     }
     let report = cairn().run(&["check", &old, "-o", "json"]).exits(3).json().to_string();
     assert!(report.contains("C0611") && report.contains("trigger.party / 100.0"), "{report}");
