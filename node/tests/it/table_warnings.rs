@@ -51,7 +51,7 @@ fn a_misread_cell_is_not_built_but_its_fix_can_be_planned() {
     let id = ["looks like a mistyped id", "# allow C0307"];
     cli.run("build old").exits(3).prints(&id);
     let rules = folder.path().join("old/all.rules.hcl");
-    cli.run("plan old new").ok().prints(&["0.25"]);
+    cli.run("plan old new").exits(3).prints(&["0.25 → 25"]);
     fs::write(&rules, fs::read_to_string(&rules).unwrap().replace("\"]", "\"] # allow C0307"))
         .unwrap();
     let cell =

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use cairn_bundle::problem::line_col;
-
 use super::document::{self, Node, Value};
 use super::report::Position;
 use crate::data::grid::{FLAT_VALUE, MAP_KEY, WARNINGS_MAX, quoted};
@@ -64,17 +62,12 @@ pub fn records_with(source: &TableSource, text: &str) -> Result<Grid, Problem> {
     }
 }
 
-/// Describes the unused anchor before the YAML value at `position`, if it is a colour code such as `&cRed` rather
+/// Describes the unused YAML anchor at `position`, if it is a colour code such as `&cRed` rather
 /// than a name such as `&default`.
 fn lost_colour_code(file: &str, text: &str, position: Position) -> Option<Problem> {
-    let mut lines = text.split_inclusive('\n');
-    let start: usize =
-        lines.by_ref().take(position.line.checked_sub(1)? as usize).map(str::len).sum();
-    let chars = lines.next().unwrap_or("").chars().take(position.column.saturating_sub(1) as usize);
-    // An empty value has the position of the next token.
-    let before = text[..start + chars.map(char::len_utf8).sum::<usize>()]
-        .trim_end_matches(|c: char| c.is_whitespace() || c == '-');
-    let word = before.rsplit(|c: char| c.is_whitespace() || "[{,".contains(c)).next()?;
+    let line = text.lines().nth(position.line.checked_sub(1)? as usize)?;
+    let (start, _) = line.char_indices().nth(position.column.checked_sub(1)? as usize)?;
+    let word = line[start..].split(|c: char| c.is_whitespace() || ",]}".contains(c)).next()?;
     let is_code = match word.as_bytes() {
         [b'&', b'0'..=b'9' | b'#', _, ..] => true,
         [b'&', b'a'..=b'f' | b'k'..=b'o' | b'r', next, ..] => {
@@ -83,10 +76,9 @@ fn lost_colour_code(file: &str, text: &str, position: Position) -> Option<Proble
         _ => false,
     };
     is_code.then(|| {
-        let (line, column) = line_col(text, (before.len() - word.len()) as u32);
         let message = format!("{} is read as an anchor, so the text loses it", quoted(word));
         let help = "put the text in quotes; if it is an anchor, remove it or refer to it";
-        Problem::error(file, message).at(line, column).help(help)
+        Problem::error(file, message).at(position.line, position.column).help(help)
     })
 }
 

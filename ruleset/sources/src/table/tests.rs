@@ -114,7 +114,7 @@ fn xlsx_times_are_hours_minutes_and_seconds() {
 }
 
 #[test]
-fn a_number_with_separators_in_a_list_column_is_a_warning() {
+fn a_number_with_separators_in_a_list_column_is_an_error() {
     let xlsx_rows = r#"<row><c><v>101102</v></c></row><row><c s="2"><v>101103</v></c></row>
         <row><c s="4"><v>1200</v></c></row>"#;
     let ods_rows = r#"<row><cell office:value="101102"><text:p>101102</text:p></cell></row>
@@ -129,7 +129,7 @@ fn a_number_with_separators_in_a_list_column_is_a_warning() {
         let inputs = crate::Folder::new(folder.path());
         let problems = read_tables(&[spec], &inputs, &BTreeSet::new()).remove(0).problems;
         let [one] = &problems[..] else { panic!("{file}: {problems:?}") };
-        assert!(one.is_warning && one.message.contains("`101103` is one number"), "{one}");
+        assert!(!one.is_warning && one.message.contains("`101103` is one number"), "{one}");
     }
 }
 

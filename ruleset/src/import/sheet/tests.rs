@@ -508,7 +508,7 @@ fn unread_columns_and_rounding_are_reported_with_their_effect() {
     for (text, part, changes_odds) in [
         ("Item|Weight|Zone\na|1|x\nb|1|y", "C1: the column `Zone`", true),
         ("Item|Weight\na|1|3\nb|1", "C2: a column without a heading", true),
-        ("Item|Weight\na|1.4\nb|4000000000", "B2: the last decimals", true),
+        ("Item|Weight\na|1.4\nb|2000000000", "B2: the last decimals", true),
         ("Item|Chance\na|chance 0.0000000014", "B2: the chance beyond nine", true),
         ("Item|Weight\na|90\nb|9\n|1", "B4: a number without an item", true),
         ("Item|Weight\na|90\nb|9\n|99", "B4: the sum", false),

@@ -128,6 +128,11 @@ fn fields_that_affect_odds_are_applied_or_reported() {
         (
             "drops: [{item: a, chance: 0.3333333333333333}]".to_owned(),
             "x: a 0.333333333",
+            &["nothing /drops/0/chance"],
+        ),
+        (
+            "drops: [{item: a, chance: 0.0000000014}]".to_owned(),
+            "x: a 0.000000001",
             &["odds /drops/0/chance"],
         ),
         (
@@ -206,7 +211,7 @@ fn an_omission_changes_the_odds_only_where_it_is_part_of_the_loot() {
   - {path: loot.*.*, weight: '{1}.{2}'}
   - {path: records.*.weight, weight: 'records.{1}'}
   - {path: boss.drops, drops: boss, item: item, weight: weight}
-  - {path: set.*, param: '{1}', type: int}
+  - {path: set.*, param: '{1}', type: int, range: [0, 9]}
 ";
     for (text, expected) in [
         ("loot: {a: {gold: 9_900, crown: 100}}", "odds /loot/a/gold"),

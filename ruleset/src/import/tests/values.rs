@@ -153,7 +153,7 @@ map:
         ("p: {a: [1]}", "/p/a/0", "no line of the mapping matches it"),
         ("on: yes", "/on", "text in YAML 1.2"),
         ("other: 1", "/other", "no line of the mapping matches it"),
-        ("w: {a: 0, b: 1}", "/w/a", "is not a weight"),
+        ("w: {a: 0, b: 1}", "/w/a", "never drops"),
         ("w: {a: -1, b: 1}", "/w/a", "is not a weight"),
         ("w: {a: 2147483648, b: 1}", "/w/a", "exceed 2147483648"),
         (
