@@ -21,6 +21,7 @@ final class Reload {
         static {
             Safety.equal(100L, MATCH.param("coins").integer());
             MATCH.close();
+            RULES.begin("redeem").rate("presents", 0).decide();
             EventPublisher.open().close();
         }
     }
