@@ -142,7 +142,13 @@ impl Evaluator {
     /// the same overrides apply there, otherwise a copy of the parameter page into every fragment. A name that `scope`
     /// omits is the version's.
     pub fn relocate(&mut self, scope: &Scope) {
-        let scope = &*crate::host::completed(scope, self.version.scope());
+        self.relocate_exactly(&crate::host::completed(scope, self.version.scope()));
+    }
+
+    /// As [`Evaluator::relocate`], but a name that `scope` omits is none. The agent needs this for timers, and for
+    /// requests with an empty name.
+    #[doc(hidden)]
+    pub fn relocate_exactly(&mut self, scope: &Scope) {
         self.state.recorder.iter_mut().for_each(|recorder| recorder.relocate(scope));
         if let Some(patch) = self.state.patch.as_mut().filter(|patch| patch.scope != *scope) {
             patch.scope.clone_from(scope);

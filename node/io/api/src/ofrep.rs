@@ -209,7 +209,6 @@ impl FlagContext {
             .map_err(|(field, reason)| Failure::context(format!("{field}: {reason}")))?;
         let mut request = EvalRequest { context, ..self.request.clone() };
         request.omitted.pity &= has_loot;
-        request.loot_seed = request.loot_seed.filter(|_| has_loot);
         Ok(request)
     }
 }

@@ -6,7 +6,6 @@ use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use cairn_bundle::inputs::Input;
 use cairn_bundle::ir::{Audience, On};
 use cairn_sdk::{Context, Evaluator, LootRequest, Value};
 use cairn_types::evaluate::PityMap;
@@ -68,7 +67,7 @@ pub struct EvalRequest<S = String> {
     pub context: BTreeMap<S, InputValue<S>>,
     /// Seed for all random draws.
     pub seed: u64,
-    /// Replaces `seed` for the draws of loot tables, including those of their conditions.
+    /// Replaces `seed` for the draws of loot tables.
     pub loot_seed: Option<u64>,
     pub player: u64,
     pub location: Location,
@@ -233,7 +232,7 @@ impl Live {
             context.tolerate_omissions(true);
         }
         let scope = self.scope(&request.location)?;
-        evaluator.relocate(&scope);
+        evaluator.relocate_exactly(&scope);
         evaluator.eval(context, outcome).map_err(|error| EvalError::from_sdk(&error))?;
         let version = self.loaded.version();
         // Names are borrowed from the version, because `outcome` is reused for the next request.
@@ -253,12 +252,8 @@ impl Live {
             let Some(declared) = rule.outcomes.get(usize::from(index)) else { continue };
             let mut drops = Vec::new();
             if let Some(loot) = emitted.loot {
-                let loot = match request.loot_seed {
-                    Some(seed) => self.reseed(loot, seed, evaluator, context),
-                    None => Ok(loot),
-                };
-                let rolled =
-                    loot.and_then(|loot| version.roll_request(&loot, &mut pity, &mut drops));
+                let loot = LootRequest { seed: request.loot_seed.unwrap_or(loot.seed), ..loot };
+                let rolled = version.roll_request(&loot, &mut pity, &mut drops);
                 rolled.map_err(|error| EvalError::from_sdk(&error))?;
                 drops.iter().for_each(|drop| self.count_drop(drop));
             }
@@ -275,23 +270,6 @@ impl Live {
         let pity = self.export_pity(&pity, &request.pity);
         let seed = request.omitted.seed.then(|| request.loot_seed.unwrap_or(request.seed));
         Ok(Evaluated { seed, fired, disabled, outcomes, pity, unknown_pity })
-    }
-
-    /// Returns a rule's request for loot as an evaluation with `seed` makes it, except for the number of rolls.
-    fn reseed<'a>(
-        &self,
-        loot: LootRequest<'a>,
-        seed: u64,
-        evaluator: &'a mut Evaluator,
-        context: &mut Context,
-    ) -> cairn_sdk::Result<LootRequest<'a>> {
-        let has_conditions =
-            self.loaded.version().needs().of_table(loot.table).contains(Input::Context);
-        let masks = match self.image().table(loot.table).filter(|_| has_conditions) {
-            Some(table) => evaluator.request(context.seed(seed), table.name, loot.count)?.masks,
-            None => loot.masks,
-        };
-        Ok(LootRequest { seed, masks, ..loot })
     }
 
     /// Returns each rule's fragment and index, its trigger or timer, and its name.

@@ -152,7 +152,7 @@ impl Loaded {
             Some(evaluator) => evaluator,
             None => Evaluator::new(&self.engine, &self.version, &self.code_with_chain()?)?,
         };
-        evaluator.relocate(scope);
+        evaluator.relocate_exactly(scope);
         evaluator.set_kills(kills);
         let result = work(&mut evaluator);
         let mut pool = self.lock();
