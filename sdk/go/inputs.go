@@ -82,9 +82,8 @@ func (context encoded) complete(hasPity bool) uint64 {
 // freshSeed returns a seed of 53 bits, which stays exact in JSON. It is never 0, so that a Question can replay it.
 func freshSeed() uint64 {
 	for {
-		// A new Hash draws from the runtime's generator, without a lock, and hashing hides that generator's state.
+		// A new Hash draws from the runtime's generator, which is always seeded and takes no lock, unlike math/rand's.
 		var hash maphash.Hash
-		_ = hash.WriteByte(0)
 		if seed := hash.Sum64() >> 11; seed != 0 {
 			return seed
 		}
