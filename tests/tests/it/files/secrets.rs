@@ -127,11 +127,9 @@ async fn secret_without_channels_beside_staging_rejects_only_a_new_version() -> 
     })
     .await?;
     ensure!(!file(&cluster, 1).exists());
-    let error = cli.stderr(exit::ROLLED_BACK, "rollout 2.0.0 --reason test").await?;
-    assert_contains(&error, &["stage.template", exposure[0]])?;
 
     fs::write(&secrets, format!("{secret}channels = ['{PROD}']"))?;
-    cluster.release(PROD, "3.0.0").await?;
+    cluster.release(PROD, "2.0.0").await?;
     cluster.cli(1)?.ok("repair").await?;
 
     fs::write(&secrets, &secret)?;
@@ -139,5 +137,7 @@ async fn secret_without_channels_beside_staging_rejects_only_a_new_version() -> 
     let error = cli.stderr(exit::ROLLED_BACK, "rollback --to 1.0.0 --reason test").await?;
     assert_contains(&error, &exposure)?;
     eventually(async || cluster.assert_file(file(&cluster, 2), &format!("1 {PASSWORD}"))).await?;
-    cluster.assert_file(file(&cluster, 1), &format!("3 {PASSWORD}"))
+    let error = cli.stderr(exit::ROLLED_BACK, "rollout 3.0.0 --reason test").await?;
+    assert_contains(&error, &["stage.template", exposure[0]])?;
+    cluster.assert_file(file(&cluster, 1), &format!("2 {PASSWORD}"))
 }
