@@ -183,7 +183,12 @@ fn each_change_yields_exactly_the_expected_findings() {
         ("hp = 5 ", "\n    hp = 5\n    at = trigger.level\n  ", &[], &["payload-field-removed"]),
         ("    where = trigger.zone\n", "", &["payload-field-removed"], &[]),
         ("    bonus = 2.5\n", "", &["payload-field-optional"], &[]),
-        ("    table = rare\n    bonus = 2.5", "    bonus = 2.5", &["loot-removed"], &[]),
+        (
+            "    table = rare\n    bonus = 2.5",
+            "    bonus = 2.5",
+            &["loot-removed"],
+            &["input-needed"],
+        ),
         ("every = \"2h\"", "every = \"3h\"", &[], &[]),
         // A renamed item, a renamed entry, and added or removed items.
         (

@@ -191,8 +191,9 @@ pub async fn assess(
         all.coverage.missing.extend(coverage.missing);
         all.nodes.extend(nodes);
     }
-    let kills = Vec::from_iter(status.kills.iter().filter(|kill| kill.channel == current.channel));
-    Ok(comparison.assess(strict, &kills, &all))
+    let kills = status.kills.iter().filter(|kill| kill.off && kill.channel == current.channel);
+    let disabled = kills.flat_map(|kill| kill.rules.iter().chain([&kill.rule]));
+    Ok(comparison.assess(strict, &Vec::from_iter(disabled.map(String::as_str)), &all))
 }
 
 /// Evaluates a published version on the recent inputs of a channel's games.

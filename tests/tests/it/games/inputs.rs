@@ -115,7 +115,7 @@ async fn release_is_refused_only_for_what_games_omit_or_read() -> Result<()> {
 
     // Cairn's own commands are not games.
     cluster.cli(1)?.ok(r#"eval --trigger idle --context {"afk":true}"#).await?;
-    cluster.cli(1)?.ok("eval --param spare").await?;
+    cluster.cli(1)?.ok("eval param.spare").await?;
     let harmless = [
         IDLE_NEEDS_PLAYER,
         ("\"spare\"", "\"other\""),

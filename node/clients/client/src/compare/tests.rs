@@ -6,7 +6,6 @@ use cairn_bundle::inputs::calls;
 use cairn_bundle::manifest::Provenance;
 use cairn_ruleset::emit;
 use cairn_ruleset::lang::{self, Source};
-use cairn_types::kills::KillStatus;
 
 use super::*;
 
@@ -70,11 +69,11 @@ fn compare(old: &[Edit], new: &[Edit]) -> Comparison {
 }
 
 /// Judges one use on the node `n1`, which answers only if it is asked about that subject.
-fn judge(change: &Comparison, strict: Strictness, kills: &[&KillStatus], text: &str) -> Assessment {
+fn judge(change: &Comparison, strict: Strictness, disabled: &[&str], text: &str) -> Assessment {
     let text = text.replace(' ', calls::SEPARATOR);
     let is_asked = change.subjects(strict).contains(calls::subject(&text));
     let nodes = is_asked.then(|| (text, BTreeSet::from(["n1".to_owned()])));
-    change.assess(strict, kills, &Uses { nodes: nodes.into_iter().collect(), ..Uses::default() })
+    change.assess(strict, disabled, &Uses { nodes: nodes.into_iter().collect(), ..Uses::default() })
 }
 
 #[test]
@@ -159,12 +158,9 @@ fn an_agents_clients_fail_only_on_a_strict_version() {
 #[test]
 fn a_disabled_rule_needs_nothing_and_an_unstated_call_gives_a_warning() {
     let change = compare(&[], &[PLAYER]);
-    for off in [true, false] {
-        let kill = serde_json::json!({
-            "channel": "hunt/prod", "rule": "gift", "off": off, "actor": "", "reason": "", "time_ms": 0,
-        });
-        let kill: KillStatus = serde_json::from_value(kill).unwrap();
-        assert_eq!(judge(&change, STRICT, &[&kill], "trigger.wish").failures.is_empty(), off);
+    for (disabled, fails) in [("gift", false), ("loot", true)] {
+        let Assessment { failures, .. } = judge(&change, STRICT, &[disabled], "trigger.wish");
+        assert_eq!(!failures.is_empty(), fails);
     }
     let Assessment { failures, warning } = judge(&change, STRICT, &[], "trigger.wish unstated");
     let warning = warning.unwrap();

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_bundle::inputs::calls::{self, COUNTER, SERVED, UNSTATED};
 use cairn_bundle::inputs::{Requirements, Shortfall};
-use cairn_types::kills::KillStatus;
 use cairn_types::text::{name_list, sanitize};
 use cairn_types::uses::{UNREPORTED, Uses};
 
@@ -42,9 +41,9 @@ impl Comparison {
         subjects
     }
 
-    /// Judges the nodes' answers about [`Comparison::subjects`]. `kills` are those of the channel.
-    pub fn assess(&self, strict: Strictness, kills: &[&KillStatus], uses: &Uses) -> Assessment {
-        let is_disabled = |name: &str| kills.iter().any(|kill| kill.off && kill.rule == name);
+    /// Judges the nodes' answers about [`Comparison::subjects`]. `disabled` are the channel's disabled rules and fragments.
+    pub fn assess(&self, strict: Strictness, disabled: &[&str], uses: &Uses) -> Assessment {
+        let is_disabled = |name: &str| disabled.contains(&name);
         let mut omitted: BTreeMap<Shortfall, BTreeSet<&String>> = BTreeMap::new();
         let mut read: BTreeMap<&str, BTreeSet<&String>> = BTreeMap::new();
         let mut unknown = BTreeSet::from_iter(uses.coverage.missing.iter().map(|one| &one.name));
