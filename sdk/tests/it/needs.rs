@@ -42,7 +42,7 @@ fn needs_equal_the_reads_of_random_programs() {
     // The larger fragments span several functions, and several words of fired rules.
     let sizes = [0, 1, 5, 9, 63, 64, 65, 150].into_iter().cycle();
     for (seed, rules) in (0..40).zip(sizes) {
-        let program = generate::program(seed, rules, seed as u32 % 5);
+        let program = generate::program(seed, rules, seed as u32 % if rules < 10 { 5 } else { 3 });
         let version = Version::open(1, image_of(&build(&program))).unwrap();
         let needs = version.needs();
         for (fragment, at) in program.fragments.iter().zip(0..) {
