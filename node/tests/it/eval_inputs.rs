@@ -138,7 +138,7 @@ fn table_output_shows_pity_counters() {
     let folder = Folder::new();
     let eval = |misses: &str| {
         let pity = format!("{{\"chest\":{{\"crown\":{misses}}}}}");
-        folder.ok(&["eval", "chest", "--context", CONTEXT, "--pity", &pity]).0
+        folder.ok(&["eval", "chest", "--seed", "0", "--context", CONTEXT, "--pity", &pity]).0
     };
     let text = eval("50");
     assert!(text.contains("crown ×1"), "{text}");
@@ -156,7 +156,7 @@ fn instant_rejects_quoted_numbers_and_at_accepts_a_date() {
     let folder = Folder::new();
     let eval = |joined: &str| {
         let context = format!("{{\"level\":1,\"kind\":\"small\",\"joined\":{joined}}}");
-        folder.run(&["eval", "gift", "--context", &context, "--at", "2026-12-20"])
+        folder.run(&["eval", "gift", "--context", &context, "--at", "2026-12-20", "--player", "1"])
     };
     for (joined, code) in [
         ("\"2025-01-01T00:00:00Z\"", 0),
@@ -185,7 +185,8 @@ fn batch_reads_the_encodings_that_context_reads() {
         std::fs::write(&file, bytes).unwrap();
         folder.ok(&batch).0
     };
-    let text = format!("{{\"rule\":\"chest\",\"now_ms\":0,\"context\":{CONTEXT}}}\r\n").repeat(2);
+    let text = format!("{{\"rule\":\"chest\",\"now_ms\":0,\"seed\":0,\"context\":{CONTEXT}}}\r\n")
+        .repeat(2);
     let plain = eval(text.as_bytes());
     assert_eq!(plain.matches("\"fired\":").count(), 2, "{plain}");
     for saved in [text.clone(), format!("\u{feff}{text}")] {
@@ -201,7 +202,7 @@ fn batch_reads_the_encodings_that_context_reads() {
 fn context_accepts_number_variants_bom_and_utf16() {
     let folder = Folder::new();
     let eval = |context: &str| {
-        let extra = ["-o", "json", "--at", "2026-12-20"];
+        let extra = ["-o", "json", "--at", "2026-12-20", "--seed", "0", "--player", "1"];
         folder.ok(&[&["eval", "gift", "--context", context][..], &extra].concat()).0
     };
     let plain = eval(CONTEXT);

@@ -258,7 +258,11 @@ fn disabled_rule_is_reported_by_every_interface_until_unkill() {
         0,
         &["no rule fired (version 1.0.0)", "disabled by a kill switch: drop", "cairn kill"],
     );
-    agent.exec("roll chest", 0, &["gold", "disabled by a kill switch: drop"]);
+    agent.exec(
+        r#"roll chest --trigger boss_kill --context {"level":1}"#,
+        0,
+        &["gold", "disabled by a kill switch: drop"],
+    );
     agent.exec("kill", 0, &["hunt/prod  drop", "1/1", "alice", "drops twice"]);
     agent.exec("status", 0, &["! drop is disabled on hunt/prod, on 1/1 nodes, by alice"]);
     // A running game picks up the kill switch within a few ticks.

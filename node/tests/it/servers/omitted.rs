@@ -173,8 +173,8 @@ counter "gifts" {
 loot_table "chest" {
   entry "coin" { weight = 1 }
   entry "crown" {
-    weight = 1000000
-    when   = chance(0.5)
+    weight = 1
+    when   = since("2020-01-01T00:00:00Z") >= "0s"
   }
   pity "coin" { after = 1000 }
 }

@@ -92,6 +92,13 @@ fn every_route_and_response_is_documented() {
         ("GET", "/v1/channels/{ruleset}/{name}/traffic", &format!("{hunt}/traffic"), "", 200),
         (
             "POST",
+            "/v1/channels/{ruleset}/{name}/uses",
+            &format!("{hunt}/uses"),
+            r#"{"subjects":["trigger.boss_kill"]}"#,
+            200,
+        ),
+        (
+            "POST",
             "/v1/channels/{ruleset}/{name}/preview",
             &format!("{hunt}/preview"),
             &preview,
