@@ -147,7 +147,25 @@ const HEADINGS: [(Column, &[&str]); 9] = [
 ];
 
 /// Headings of columns that describe an item, besides notes.
-const PROPERTIES: [&str; 6] = ["name", "rarity", "price", "value", "cost", "category"];
+const PROPERTIES: [&str; 12] = [
+    "name",
+    "rarity",
+    "value",
+    "category",
+    "author",
+    "last updated",
+    "color",
+    "colour",
+    "quality",
+    "tags",
+    "cumulative",
+    "expected value",
+];
+
+fn is_property(heading: &str) -> bool {
+    let heading = normalize(heading);
+    PROPERTIES.contains(&&*heading) || heading.ends_with("price") || heading.ends_with("cost")
+}
 
 impl Column {
     /// Returns the column names that the command line accepts.
@@ -202,8 +220,7 @@ impl Heading {
                 true => format!("the column `{text:.60}`"),
                 false => "a column without a heading".to_owned(),
             };
-            let is_descriptive =
-                row == self.row && (is_note(text) || PROPERTIES.contains(&&*normalize(text)));
+            let is_descriptive = row == self.row && (is_note(text) || is_property(text));
             let place = format!("{} {}: {subject}", sheet.name, cell_ref(row, at));
             match is_descriptive || self.derived.contains(&at) || !in_entries.contains(&at) {
                 true => (place, Effect::Nothing),

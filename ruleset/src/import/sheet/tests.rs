@@ -514,6 +514,8 @@ fn unread_columns_and_rounding_are_reported_with_their_effect() {
         ("Item|Weight\na|90\nb|9\n|99", "B4: the sum", false),
         ("Item|Weight|Zone\na|1|\nb|1|", "C1: the column `Zone`", false),
         ("Item|Weight|Rarity\na|1|x\nb|1|y", "C1: the column `Rarity`", false),
+        ("Item|Weight|Sell Price\na|1|3\nb|1|4", "C1: the column `Sell Price`", false),
+        ("Item|Weight|Last updated\na|1|x\nb|1|y", "C1: the column `Last updated`", false),
         ("Item|Weight|Chance\na|1|50%\nb|1|50%", "C1: the column `Chance`", false),
         ("Item|Weight\na|1\n||ask Ada", "C3: a column without a heading", false),
         ("Item|Weight\na|0.333333333333\nb|1", "B2: the last decimals", false),
