@@ -153,13 +153,13 @@ const PROPERTIES: [&str; 12] = [
     "value",
     "category",
     "author",
-    "last updated",
+    "lastupdated",
     "color",
     "colour",
     "quality",
     "tags",
     "cumulative",
-    "expected value",
+    "expectedvalue",
 ];
 
 fn is_property(heading: &str) -> bool {
