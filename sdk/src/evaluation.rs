@@ -86,7 +86,7 @@ impl Evaluation {
             }
         }
         if let Some(recorder) = recorder {
-            recorder.note_evaluation(context);
+            recorder.note_evaluation(context.call());
             let inputs = (given, context.timer_overrides(), context.omitted());
             recorder.record_evaluation(context.on(), inputs, run.fired());
         }

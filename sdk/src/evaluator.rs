@@ -421,7 +421,7 @@ impl Evaluator {
             Source::Own(instances) => fill(instances)?,
             Source::Shared { share, .. } => share.lend(version, fill)?,
         }
-        state.recorder.iter().for_each(|recorder| recorder.note_roll(table, context));
+        state.recorder.iter().for_each(|recorder| recorder.note_roll(table, context.call()));
         Ok(LootRequest {
             table,
             count,

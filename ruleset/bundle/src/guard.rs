@@ -8,12 +8,13 @@
 //! The guard follows the timers' slots, and the header counts its words as timers that the game has not set. Its
 //! last claims state the context's [omitted inputs](crate::inputs).
 
+pub(crate) mod omitted;
+
 use std::collections::BTreeSet;
 
 use cairn_merkle::Digest;
 
 use crate::image::Image;
-use crate::inputs;
 use crate::ir::{Audience, On, Type};
 use crate::meta::{FragmentMeta, OutcomeMeta, PayloadMeta};
 use crate::schema_hash::labels;
@@ -96,7 +97,7 @@ pub fn words<B: AsRef<[u8]>>(
         let spaced = all.iter().rev().step_by(all.len().div_ceil(POSITIONS_MAX).max(1));
         positions.extend(spaced.map(|[_, position]| *position));
     }
-    let omitted = inputs::claims(image.counter_count());
+    let omitted = omitted::claims(image.counter_count());
     let layout = claims.into_iter().chain(positions).take(CLAIMS_MAX - omitted.len());
     let mut words: Vec<u64> = layout.chain(omitted).collect();
     let bytes: Vec<u8> = words.iter().flat_map(|word| word.to_le_bytes()).collect();

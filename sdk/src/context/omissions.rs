@@ -6,6 +6,7 @@ use cairn_bundle::limits::COUNTERS_MAX;
 use cairn_bundle::slot_names::Moves;
 
 use super::Context;
+use crate::meter::Call;
 
 /// The inputs besides counters that a new context omits.
 pub(super) const HEAD: InputSet =
@@ -24,6 +25,12 @@ impl Context {
     #[inline(always)]
     pub(crate) fn missing(&self) -> InputSet {
         self.omitted & self.needs
+    }
+
+    #[inline(always)]
+    pub(crate) fn call(&self) -> Call<'_> {
+        let (only_rule, is_ahead) = (self.only_rule, self.is_ahead);
+        Call { on: self.on, only_rule, omitted: &self.omitted, is_ahead }
     }
 
     /// Omits every input again, as in a new context.

@@ -16,7 +16,6 @@ use cairn_bundle::scope::Scope;
 use cairn_bundle::targeting::now_ms;
 
 use super::calls::{Calls, Roll};
-use crate::Context;
 
 /// Words in the ring: 32 KiB, or a few hundred inputs of a typical trigger.
 const RING_WORDS: usize = 4_096;
@@ -135,6 +134,16 @@ impl Lane {
     }
 }
 
+/// The parts of a context that the report of a call needs.
+#[derive(Clone, Copy)]
+pub(crate) struct Call<'a> {
+    pub(crate) on: On,
+    pub(crate) only_rule: Option<(u16, u16)>,
+    pub(crate) omitted: &'a InputSet,
+    /// Whether it supplies a counter that the version lacks.
+    pub(crate) is_ahead: bool,
+}
+
 /// The exclusive writer of a lane, owned by one evaluator.
 pub struct Recorder {
     lane: Arc<Lane>,
@@ -159,25 +168,25 @@ impl Recorder {
 
     /// Notes the inputs that a successful evaluation has omitted.
     #[inline(always)]
-    pub(crate) fn note_evaluation(&self, context: &Context) {
+    pub(crate) fn note_evaluation(&self, call: Call<'_>) {
         let Lane { layout, calls, .. } = &*self.lane;
-        let slot = match context.only_rule {
-            None => Some(layout.slot(context.on())),
+        let slot = match call.only_rule {
+            None => Some(layout.slot(call.on)),
             Some((fragment, rule)) => {
                 layout.first_rule.get(usize::from(fragment)).map(|first| first + usize::from(rule))
             }
         };
         if let Some(slot) = slot.filter(|_| self.notes_calls) {
-            calls.evaluated(slot, context.omitted(), context.is_ahead);
+            calls.evaluated(slot, call.omitted, call.is_ahead);
         }
     }
 
     /// Notes the inputs that a successful direct roll has omitted.
     #[inline]
-    pub(crate) fn note_roll(&self, table: u16, context: &Context) {
+    pub(crate) fn note_roll(&self, table: u16, call: Call<'_>) {
         if self.notes_calls {
-            let roll = Roll { table, slot: Some(self.lane.layout.slot(context.on())) };
-            self.lane.calls.rolled(roll, context.omitted(), context.is_ahead);
+            let roll = Roll { table, slot: Some(self.lane.layout.slot(call.on)) };
+            self.lane.calls.rolled(roll, call.omitted, call.is_ahead);
         }
     }
 

@@ -21,6 +21,7 @@ use cairn_bundle::scope::Scope;
 use cairn_bundle::value::Value;
 
 use self::calls::{Calls, Omissions, Roll};
+pub(crate) use self::lane::Call;
 pub use self::lane::Recorder;
 use self::lane::{Lane, Layout, Sample, counters};
 use self::names::Names;

@@ -1,7 +1,7 @@
 //! The inputs that a game can omit, and how a context states that it has.
 //!
 //! The statement is the last claims of the context's [guard](crate::guard). Release 0.11 ignores them, because it does
-//! not know their subject. Each has three bytes of an [`InputSet`] and then [`MARKER`], and the first bytes come last.
+//! not know their subject. Each has three bytes of an [`InputSet`] and then `omits`, and the first bytes come last.
 
 pub mod calls;
 mod needs;
@@ -14,15 +14,10 @@ pub use needs::{Needs, reachable};
 pub use requirements::{Requirements, Shortfall};
 
 use crate::guard::Guard;
+use crate::guard::omitted::{CLAIM_BYTES, FIRST_COUNTER, MARKER, claim_count};
 use crate::image::Image;
 use crate::limits::COUNTERS_MAX;
 
-/// The subject of the claims that list omitted inputs.
-pub const MARKER: [u8; 5] = *b"omits";
-/// The bytes of a set in one claim.
-const CLAIM_BYTES: usize = 3;
-/// The bit of the first counter.
-const FIRST_COUNTER: usize = 8;
 const WORDS: usize = (FIRST_COUNTER + COUNTERS_MAX).div_ceil(64);
 
 /// An input besides the trigger's fields.
@@ -192,30 +187,12 @@ impl BitOrAssign for InputSet {
     }
 }
 
-#[inline]
-const fn claim_count(counters: usize) -> usize {
-    (FIRST_COUNTER + counters).div_ceil(8 * CLAIM_BYTES)
-}
-
-/// Returns the claims of a new context, which omits the seed, the time, the player and every counter. The bits after
-/// its last counter are set too, for the counters of later versions.
-pub(crate) fn claims(counters: usize) -> Vec<u64> {
-    let claim = |first_byte: u8| {
-        let [a, b, c, d, e] = MARKER;
-        u64::from_le_bytes([first_byte, 0xff, 0xff, a, b, c, d, e])
-    };
-    let head = InputSet::from_iter([Input::Seed, Input::Time, Input::Player]).0[0] as u8;
-    let mut all = vec![claim(0xff); claim_count(counters) - 1];
-    all.push(claim(head));
-    all
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn guard_bytes(counters: usize) -> Vec<u8> {
-        let claims = claims(counters);
+        let claims = crate::guard::omitted::claims(counters);
         let last = [b'L', b'G', claims.len() as u8, 0, 0, 0, 0, 0];
         claims.iter().flat_map(|claim| claim.to_le_bytes()).chain(last).collect()
     }

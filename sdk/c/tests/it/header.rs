@@ -12,7 +12,7 @@ fn generate() -> String {
         "abi.rs",
         "rules.rs",
         "calls.rs",
-        "evaluation/calls.rs",
+        "object.rs",
         "begun.rs",
         "content/abi.rs",
         "content/calls.rs",

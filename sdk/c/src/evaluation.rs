@@ -175,7 +175,7 @@ fn begun_context(
 }
 
 #[cold]
-pub(super) fn not_begun() -> Failure {
+pub(crate) fn not_begun() -> Failure {
     Failure::refused(
         "the evaluation has not begun: call cairn_evaluation_begin, and check its status",
     )

@@ -4,12 +4,11 @@ use std::ffi::c_char;
 
 use cairn_sdk::{Context, Detached, Evaluator};
 
-use super::Evaluation;
-use super::state::not_begun;
 use crate::abi::{cairn_answer, cairn_misses, cairn_status};
 use crate::answer::Answer;
 use crate::callers::Caller;
 use crate::calls::{handle, write_out};
+use crate::evaluation::{Evaluation, not_begun};
 use crate::failure::{Failure, Result, call};
 use crate::rules::Rules;
 use crate::{args, cairn_rules};
