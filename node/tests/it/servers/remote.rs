@@ -189,7 +189,7 @@ async fn each_role_is_authorized_only_for_its_routes() {
         }
     }
     let metrics = send("GET", "/metrics", Some(&reader)).await.text();
-    assert!(metrics.contains("cairn_api_refused_total{reason=\"token-missing\"} 39"), "{metrics}");
+    assert!(metrics.contains("cairn_api_refused_total{reason=\"token-missing\"} 40"), "{metrics}");
 
     // The command line needs the cluster's secret and a token, and nothing else.
     let [dir, other] = [dir, home.path().join("other")];

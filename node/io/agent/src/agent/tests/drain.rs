@@ -27,7 +27,12 @@ async fn await_peers_state(agent: &AgentHandle, count: usize, state: MemberState
 async fn shutdown_waits_for_peer_to_catch_up() {
     // Enough to need many sequential anti-entropy rounds.
     const EVENTS: u64 = 1_000;
-    let fleet = Fleet::start(1).await;
+    let mut fleet = Fleet::start(0).await;
+    let dir = fleet.dir.path().join("node-0");
+    let mut config = config(&fleet.keys, &dir, fleet.coordinator.clone(), &[]);
+    // On a busy machine, the transfer outlasts the default.
+    config.limits.drain_timeout = Some(fleet::TIMEOUT);
+    fleet.agents.push(super::super::start(config).await.unwrap());
     let (first, payload) = (fleet.agents[0].clone(), "x".repeat(8_000));
     let published = join_all((0..EVENTS).map(|_| first.publish_event(event("spawn", &payload))));
     assert!(published.await.iter().all(Result::is_ok));
