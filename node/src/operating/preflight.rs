@@ -9,7 +9,7 @@ use cairn_client::channel;
 use cairn_client::compare::{self, Downloads};
 use cairn_control::admission::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
-use cairn_control::command::uses::Assessment;
+use cairn_control::command::uses::{Assessment, Strictness};
 use cairn_control::command::{line, lockout};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
@@ -131,6 +131,8 @@ pub(super) async fn check(
         }
         false => Assessment::default(),
     };
+    let strict = Strictness { old: current.is_strict(&baseline), new: current.is_strict(target) };
+    let warnings = [warning, comparison.first_strict(strict)];
     let breaks = comparison.breaks;
     let (old, new) = (Version::of(&baseline, old), Version::of(target, new));
     let canaries = download_canaries(downloads, current, target).await;
@@ -141,7 +143,12 @@ pub(super) async fn check(
         for failure in failures.iter().filter(|one| !reason.contains(*one)).take(SHOWN_MAX) {
             output::note(&format!("also: {}", sanitize(failure)));
         }
-        let hint = format!("nothing was changed; {history} shows the changes; {ALLOW_HINT}");
+        let retry = if failures.is_empty() {
+            ""
+        } else {
+            "if the games were just corrected, retry in a minute; "
+        };
+        let hint = format!("nothing was changed; {retry}{history} shows the changes; {ALLOW_HINT}");
         return Err(Failure::new(Exit::Findings, reason).hint(hint));
     }
     for Break { description, .. } in breaks.iter().take(SHOWN_MAX) {
@@ -150,7 +157,7 @@ pub(super) async fn check(
     if let more @ 1.. = breaks.len().saturating_sub(SHOWN_MAX) {
         output::note(&format!("warning: {more} more breaking changes, which {history} lists"));
     }
-    warning.iter().for_each(|warning| output::note(&format!("warning: {warning}")));
+    warnings.iter().flatten().for_each(|warning| output::note(&format!("warning: {warning}")));
     Ok(summary)
 }
 

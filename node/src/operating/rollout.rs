@@ -66,7 +66,7 @@ pub struct Args {
     /// Allow a version that was quarantined by a rollback
     #[arg(long = "override")]
     overrides: bool,
-    /// Deploy a version even if it breaks triggers that running games have used in the last hour
+    /// Deploy a version even if it would break running games: their triggers, their inputs or what they read
     #[arg(long)]
     allow_breaking: bool,
     /// Watch the rollout until it ends; exit with 4 if it is rolled back, 5 if it stalls, 7 if it is

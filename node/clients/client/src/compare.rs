@@ -161,7 +161,18 @@ pub fn breaking_changes(old: &Contents, new: &Contents) -> Result<Comparison, Fa
     let required = |version: &Contents| {
         Image::open(&version.image[..]).map(|image| breaking::requirements(&image)).map_err(invalid)
     };
-    Ok(Comparison { breaks: breaks.collect(), old: required(old)?, new: required(new)? })
+    let is_kept = |name: &String| {
+        new.tables.iter().any(|one| one.name == *name || one.id.as_ref() == Some(name))
+    };
+    let removed =
+        old.tables.iter().filter(|one| !is_kept(&one.name) && !one.id.iter().any(is_kept));
+    let removed_rolls = removed.map(|one| format!("roll.{}", one.name)).collect();
+    Ok(Comparison {
+        removed_rolls,
+        breaks: breaks.collect(),
+        old: required(old)?,
+        new: required(new)?,
+    })
 }
 
 /// Judges a release of `target` by what the channel's games pass and read. The nodes are asked only if that matters.

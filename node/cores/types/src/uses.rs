@@ -15,6 +15,8 @@ pub const TIMEOUT: Duration = Duration::from_secs(5);
 pub const SUBJECTS_BYTES_MAX: usize = 16 << 10;
 /// Stands for the uses of games that cannot report them.
 pub const UNREPORTED: &str = "unreported";
+/// The word of a request for all flags, which cannot say which of them it uses.
+pub const BULK: &str = "bulk";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {

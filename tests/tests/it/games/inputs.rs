@@ -130,7 +130,7 @@ async fn release_is_refused_only_for_what_games_omit_or_read() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn tolerated_omission_is_a_finding_and_holds_up_a_strict_version() -> Result<()> {
+async fn tolerated_omission_is_a_finding_and_keeps_the_next_version_tolerant() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[], &[]]).await?;
     let cli = cluster.cli(0)?;
@@ -141,26 +141,24 @@ async fn tolerated_omission_is_a_finding_and_holds_up_a_strict_version() -> Resu
     let evaluate = async |agent, request: Value| {
         post(&cluster, agent, "/v1/evaluate", json!({"requests": [request]})).await
     };
-    // None of these is a finding: a complete call, an input that is not needed, a command, and all flags.
+    // None of these is a finding: a complete call, an input that is not needed, and a command.
     evaluate(2, json!({"trigger": "open", "context": {"level": 1}, "player": 7})).await?;
     evaluate(2, json!({"trigger": "idle", "context": {"afk": true}})).await?;
     cluster.cli(2)?.ok(r#"eval --trigger open --context {"level":1}"#).await?;
-    post(&cluster, 2, "/ofrep/v1/evaluate/flags", json!({"context": {"level": 1}})).await?;
     evaluate(1, json!({"trigger": "open", "context": {"level": 1}})).await?;
     await_finding(&cluster, "input_omitted", &["node-1", "rule `loot` needs `player`"]).await?;
     await_uses(&cluster, &["trigger.open player served"]).await?;
     let findings = cluster.status(2).await?["findings"].to_string();
     ensure!(!findings.contains("node-2 on"), "{findings}");
+    post(&cluster, 2, "/ofrep/v1/evaluate/flags", json!({"context": {"level": 1}})).await?;
+    await_finding(&cluster, "input_omitted", &["node-2"]).await?;
 
-    publish(&cluster, "2.0.0", &[OPEN_NEEDS_PLAYER]).await?;
+    publish(&cluster, "2.0.0", &[OPEN_NEEDS_PLAYER, PITY]).await?;
     let refusal = cli.stderr(exit::FINDINGS, "rollout 2.0.0 --reason test").await?;
-    assert_contains(&refusal, &["needs `player`, which games on node-1 omit"])?;
-    cli.ok("rollout 2.0.0 --allow-breaking --reason test").await?;
-    await_finding(&cluster, "input_omitted", &[]).await?;
-    // Both clients omit pity, but that of node-1 fails already.
-    publish(&cluster, "2.0.1", &[OPEN_NEEDS_PLAYER, PITY]).await?;
-    assert_contains(
-        &cli.stderr(exit::FINDINGS, "rollout 2.0.1 --reason test").await?,
-        &["`pity`, which games on node-2 omit"],
-    )
+    assert_contains(&refusal, &["needs `pity`, which games on node-1, node-2 omit"])?;
+    publish(&cluster, "2.0.1", &[OPEN_NEEDS_PLAYER, ("weight = 98", "weight = 97")]).await?;
+    cli.ok("rollout 2.0.1 --reason test").await?;
+    let answer = evaluate(1, json!({"trigger": "open", "context": {"level": 1}})).await?;
+    ensure!(answer["results"][0]["fired"].is_array(), "{answer}");
+    Ok(())
 }

@@ -128,6 +128,8 @@ fn a_release_is_refused_only_if_it_makes_a_working_use_fail() {
             ],
         ),
         (&[CONDITION], &[CONDITION, PITY], &[("roll.chest on.wish", "`pity`"), ("roll.chest", "")]),
+        (&[], &[RENAMED, ROLLS_RENAMED], &[("roll.chest", "")]),
+        (&[], &[("game:chest", "game:box"), RENAMED, ROLLS_RENAMED], &[("roll.chest", "roll it")]),
         (&[], &[NO_PRICE], &[("param.price served", "games on n1 read it"), ("param.other", "")]),
     ];
     for (old, new, uses) in cases {
@@ -142,7 +144,7 @@ fn a_release_is_refused_only_if_it_makes_a_working_use_fail() {
 }
 
 #[test]
-fn an_agents_clients_fail_only_on_a_strict_version() {
+fn a_tolerated_omission_holds_up_only_a_strict_version() {
     let (same, grown) = (compare(&[PLAYER], &[PLAYER]), compare(&[], &[PLAYER]));
     let fails = |change, (old, new), text| {
         !judge(change, Strictness { old, new }, &[], text).failures.is_empty()
@@ -150,21 +152,45 @@ fn an_agents_clients_fail_only_on_a_strict_version() {
     assert!(fails(&same, (false, true), "trigger.wish served"));
     assert!(!fails(&same, (false, true), "trigger.wish player served"));
     assert!(!fails(&same, (false, true), "trigger.wish"));
-    assert!(!fails(&grown, (true, false), "trigger.wish served"));
+    assert!(!fails(&same, (false, false), "trigger.wish served"));
+    assert!(fails(&grown, (false, false), "trigger.wish served"));
+    let warning = same.first_strict(Strictness { old: false, new: true }).unwrap();
+    assert!(warning.contains("rule `gift` needs `player`") && same.first_strict(STRICT).is_none());
     assert!(fails(&grown, (false, false), "trigger.wish"));
     assert!(same.subjects(STRICT).is_empty());
 }
 
 #[test]
-fn a_disabled_rule_needs_nothing_and_an_unstated_call_gives_a_warning() {
+fn a_kill_switch_excuses_only_what_its_rule_lacks_already() {
+    const BOTH: Edit = ("# gift", "when = bucket(100) < 5 && rate(claims) < 2");
+    const OTHER: Edit = ("  emit \"loot\"", "  when = rate(claims) < 2\n  emit \"loot\"");
+    let fails = |new: &[Edit], old: &[Edit], is_strict, text| {
+        let strict = Strictness { old: is_strict, new: true };
+        !judge(&compare(old, new), strict, &["gift"], text).failures.is_empty()
+    };
+    assert!(fails(&[PLAYER], &[], true, "trigger.wish"));
+    assert!(fails(&[PLAYER], &[PLAYER], false, "trigger.wish served"));
+    assert!(fails(&[COUNTER, BOTH], &[COUNTER, PLAYER], true, "trigger.wish"));
+    assert!(!fails(
+        &[COUNTER, PLAYER, OTHER],
+        &[COUNTER, PLAYER],
+        true,
+        "trigger.wish counter.claims"
+    ));
+}
+
+#[test]
+fn unstated_and_bulk_calls_give_only_a_warning() {
     let change = compare(&[], &[PLAYER]);
-    for (disabled, fails) in [("gift", false), ("loot", true)] {
-        let Assessment { failures, .. } = judge(&change, STRICT, &[disabled], "trigger.wish");
-        assert_eq!(!failures.is_empty(), fails);
+    for text in ["trigger.wish unstated", "trigger.wish served bulk"] {
+        let Assessment { failures, warning } = judge(&change, STRICT, &[], text);
+        let warning = warning.unwrap();
+        assert!(failures.is_empty() && warning.contains("n1") && warning.contains("rule `gift`"));
     }
-    let Assessment { failures, warning } = judge(&change, STRICT, &[], "trigger.wish unstated");
-    let warning = warning.unwrap();
-    assert!(failures.is_empty() && warning.contains("n1") && warning.contains("rule `gift`"));
+    assert_eq!(
+        judge(&change, STRICT, &[], "trigger.wish player served bulk"),
+        Assessment::default()
+    );
 }
 
 #[test]

@@ -256,6 +256,11 @@ impl Control {
                 .filter_map(|member| member.report.as_deref())
                 .filter(|report| report.may_serve(channel))
                 .all(|report| report.release() > Some(Release::PREVIOUS));
+            // While a client omits an input, an unrelated fix must stay possible without breaking it.
+            let new_is_strict = new_is_strict
+                && (self.fleet.all().filter_map(|member| member.report.as_deref()))
+                    .chain([&self.own])
+                    .all(|report| !report.omissions.contains_key(channel));
             ChannelView {
                 channel: channel.to_owned(),
                 record: replica.channel(channel).cloned(),

@@ -143,7 +143,7 @@ impl Live {
     ) -> Option<Result<Partial<'_>, EvalError>> {
         let scratch = Scratch { is_tolerant: true, ..Scratch::default() };
         let batch = std::slice::from_ref(&request);
-        let evaluated = self.evaluate_in(scratch, Caller::Unguarded, batch, |one| one).pop()?;
+        let evaluated = self.evaluate_in(scratch, Caller::Bulk, batch, |one| one).pop()?;
         let (on, needs) =
             (self.find_trigger(request.trigger.as_ref()?)?, self.loaded.version().needs());
         let doubtful =

@@ -25,6 +25,8 @@ pub(super) struct Traffic {
     meter: OnceLock<Meter>,
     /// For the timers that the agent fires, which are no use of a trigger by a game.
     timer_meter: OnceLock<Meter>,
+    /// For [`Caller::Bulk`].
+    bulk_meter: OnceLock<Meter>,
     counts: Mutex<Counts>,
     pub(super) requirements: OnceLock<Requirements>,
 }
@@ -33,7 +35,9 @@ pub(super) struct Traffic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Caller {
     Game,
-    /// Counted like a game, but no evidence of what games need: Cairn's own commands, and a request for all flags.
+    /// A game's request for all flags. An input that it omits gives a warning at a release, and no refusal.
+    Bulk,
+    /// One of Cairn's own programs. It is counted like a game, but is no evidence of what games need.
     Unguarded,
     Timer,
 }
@@ -44,6 +48,7 @@ impl Traffic {
             usage,
             meter: OnceLock::new(),
             timer_meter: OnceLock::new(),
+            bulk_meter: OnceLock::new(),
             counts: Mutex::default(),
             requirements: OnceLock::new(),
         }
@@ -95,8 +100,12 @@ impl Live {
     }
 
     fn meter_of(&self, caller: Caller) -> Option<&Meter> {
-        let Traffic { usage, meter, timer_meter, .. } = self.traffic.as_deref()?;
-        let meter = if caller == Caller::Timer { timer_meter } else { meter };
+        let Traffic { usage, meter, timer_meter, bulk_meter, .. } = self.traffic.as_deref()?;
+        let meter = match caller {
+            Caller::Game | Caller::Unguarded => meter,
+            Caller::Bulk => bulk_meter,
+            Caller::Timer => timer_meter,
+        };
         Some(meter.get_or_init(|| self.loaded.version().new_meter(usage.is_sampling)))
     }
 
@@ -109,7 +118,8 @@ impl Live {
     ) -> cairn_sdk::Result<T> {
         self.loaded.with_sandbox(scope, self.kills(), |evaluator| {
             let recorder = self.meter_of(caller).map(|meter| meter.recorder(scope));
-            evaluator.set_recorder(recorder.map(|one| one.noting_calls(caller == Caller::Game)));
+            let is_game = matches!(caller, Caller::Game | Caller::Bulk);
+            evaluator.set_recorder(recorder.map(|one| one.noting_calls(is_game)));
             let result = work(evaluator);
             evaluator.set_recorder(None);
             result
@@ -209,7 +219,7 @@ impl Live {
         }
         let mut state = traffic.usage.state();
         state.totals.merge(&counts);
-        if is_live && caller == Caller::Game {
+        if is_live && caller != Caller::Timer {
             counts.evaluations.keys().for_each(|trigger| state.mark_used(trigger, now));
         }
         if traffic.usage.is_sampling {
@@ -220,19 +230,21 @@ impl Live {
     /// The channel's usage, brought up to date with the agent's own evaluations.
     pub fn channel_usage(&self) -> Option<&Arc<ChannelUsage>> {
         let traffic = self.traffic.as_deref()?;
-        for (meter, caller) in
-            [(&traffic.meter, Caller::Game), (&traffic.timer_meter, Caller::Timer)]
-        {
+        for (meter, caller) in [
+            (&traffic.meter, Caller::Game),
+            (&traffic.bulk_meter, Caller::Bulk),
+            (&traffic.timer_meter, Caller::Timer),
+        ] {
             let batches = meter.get().map(Meter::collect).unwrap_or_default();
             for batch in batches {
-                traffic.usage.state().uses.add_served(&batch, Instant::now());
+                traffic.usage.state().uses.add_served(&batch, caller, Instant::now());
                 self.record_batch(batch, caller);
             }
         }
         for batch in
             traffic.meter.get().into_iter().flat_map(|one| one.collect_names(Since::Cleared))
         {
-            traffic.usage.state().uses.add_served(&batch, Instant::now());
+            traffic.usage.state().uses.add_served(&batch, Caller::Game, Instant::now());
         }
         Some(&traffic.usage)
     }

@@ -9,17 +9,14 @@ use cairn_bundle::inputs::calls::{self, SEPARATOR, SERVED, UNSTATED};
 use cairn_merkle::Digest;
 use cairn_sdk::report::{Batch, Count};
 use cairn_types::text::sanitize;
-use cairn_types::uses::UNREPORTED;
+use cairn_types::uses::{BULK, UNREPORTED};
 
-use super::{Live, Presence};
+use super::{Caller, Live, Presence};
 
-/// Time for which a use counts after its last occurrence.
-const TTL_MIN: Duration = Duration::from_secs(60);
-/// A rare use counts for this many of its intervals instead, up to [`TTL_MAX`].
-const INTERVALS: u32 = 3;
-const TTL_MAX: Duration = Duration::from_secs(3_600);
-/// Time for which a use is remembered, so that the interval of an hourly job is known.
-const MEMORY: Duration = Duration::from_secs(2 * 3_600);
+/// Time for which a use counts after its last occurrence, as a trigger does.
+const TTL: Duration = Duration::from_secs(3_600);
+/// The time instead, once there is evidence that the game is corrected or gone.
+const ENDED_TTL: Duration = Duration::from_secs(60);
 /// Maximum total size of the uses. Games are not trusted.
 const BYTES_MAX: usize = 4 << 20;
 
@@ -28,77 +25,98 @@ pub(super) struct Uses {
     entries: BTreeMap<String, Entry>,
     bytes: usize,
     trimmed: Option<Instant>,
-    /// The end of the last use.
-    until: Option<Instant>,
     /// The calls that the agent has served, which are few beside the reads.
     served: BTreeSet<String>,
 }
 
 struct Entry {
     seen: Instant,
-    until: Instant,
     /// The version on which it last occurred.
     version: Digest,
-    /// The connection of the game that last reported it. Without that game, it ends after [`TTL_MIN`].
-    reporter: Option<u64>,
+    /// The connections of the games that have reported it. Empty if the agent has served it.
+    reporters: BTreeSet<u64>,
 }
 
-impl Entry {
-    fn is_current(&self, now: Instant, is_connected: impl Fn(u64) -> bool) -> bool {
-        now < self.seen + TTL_MIN || (now < self.until && self.reporter.is_none_or(is_connected))
-    }
-}
+type IsConnected<'a> = &'a dyn Fn(u64) -> bool;
 
 impl Uses {
     /// Records a use that a game has reported, or that the agent has served if there is no `reporter`.
-    fn add(&mut self, text: &str, version: Digest, reporter: Option<u64>, now: Instant) {
-        let known = self.entries.get(text).map(|entry| (entry.seen, entry.until));
-        if known.is_none() {
+    fn add(
+        &mut self,
+        text: &str,
+        version: Digest,
+        reporter: Option<(u64, IsConnected<'_>)>,
+        now: Instant,
+    ) {
+        if !self.entries.contains_key(text) {
             if self.bytes + size(text) > BYTES_MAX {
                 return;
             }
             self.bytes += size(text);
+            self.entries
+                .insert(text.to_owned(), Entry { seen: now, version, reporters: BTreeSet::new() });
+            self.served
+                .extend((reporter.is_none() && calls::is_call(text)).then(|| text.to_owned()));
         }
-        if known.is_none_or(|(_, until)| until <= now) {
-            self.supersede(text);
-        }
-        let (seen, until) = known.unwrap_or((now, now));
-        let until = until.max(now + (now.duration_since(seen) * INTERVALS).clamp(TTL_MIN, TTL_MAX));
-        self.until = self.until.max(Some(until));
-        self.entries.insert(text.to_owned(), Entry { seen: now, until, version, reporter });
-        if reporter.is_none() && calls::is_call(text) {
-            self.served.insert(text.to_owned());
+        let Some(entry) = self.entries.get_mut(text) else { return };
+        (entry.seen, entry.version) = (now, version);
+        if let Some((reporter, is_connected)) = reporter
+            && !entry.reporters.contains(&reporter)
+        {
+            // Games repeat their reads, so only a call needs all its reporters.
+            entry.reporters.retain(|other| calls::is_call(text) && is_connected(*other));
+            entry.reporters.insert(reporter);
         }
     }
 
-    /// Records the uses in a batch of the agent's own meter.
-    pub(super) fn add_served(&mut self, batch: &Batch, now: Instant) {
+    /// Records the uses in a batch of one of the agent's own meters.
+    pub(super) fn add_served(&mut self, batch: &Batch, caller: Caller, now: Instant) {
+        let words: &[&str] = if caller == Caller::Bulk { &[SERVED, BULK] } else { &[SERVED] };
         for text in uses_of(batch) {
-            self.add(&[text, SERVED].join(SEPARATOR), batch.digest, None, now);
+            self.add(&[&[text], words].concat().join(SEPARATOR), batch.digest, None, now);
         }
     }
 
-    /// A new call that supplies more than an earlier one comes from the corrected game, so the earlier one is no
-    /// longer expected to recur.
-    fn supersede(&mut self, text: &str) {
+    fn is_current(&self, text: &str, now: Instant, is_connected: IsConnected<'_>) -> bool {
+        let Some(entry) = self.entries.get(text) else { return false };
+        let age = now.duration_since(entry.seen);
+        let may_recur = || match (entry.reporters.is_empty(), calls::is_call(text)) {
+            (true, _) => self.corrections(text, entry).next().is_none(),
+            (false, true) => entry.reporters.iter().any(|game| {
+                is_connected(*game)
+                    && !self.corrections(text, entry).any(|one| one.reporters.contains(game))
+            }),
+            (false, false) => false,
+        };
+        age < ENDED_TTL || (age < TTL && may_recur())
+    }
+
+    /// Iterates over the later calls of the same kind that supply more.
+    fn corrections<'a>(
+        &'a self,
+        text: &'a str,
+        entry: &'a Entry,
+    ) -> impl Iterator<Item = &'a Entry> {
         let (subject, words) = (calls::subject(text), calls::words(text));
-        let others = self.entries.range_mut(subject.to_owned()..);
-        for (other, entry) in others.take_while(|(other, _)| calls::subject(other) == subject) {
-            if other != text && calls::words(other).is_subset(&words) {
-                entry.until = entry.seen + TTL_MIN;
-            }
-        }
+        let others = self.entries.range(subject.to_owned()..);
+        let others = others.take_while(move |(other, _)| calls::subject(other) == subject);
+        others.filter_map(move |(other, later)| {
+            let more = calls::words(other);
+            let is_alike =
+                [SERVED, BULK].iter().all(|word| words.contains(word) == more.contains(word));
+            (later.seen > entry.seen && is_alike && words.is_subset(&more)).then_some(later)
+        })
     }
 
     /// Forgets old uses, and returns whether there may be a current one.
     pub(super) fn trim(&mut self, now: Instant) -> bool {
-        if self.trimmed.is_none_or(|at| now.duration_since(at) >= TTL_MIN) {
+        if self.trimmed.is_none_or(|at| now.duration_since(at) >= ENDED_TTL) {
             self.trimmed = Some(now);
-            self.entries.retain(|_, entry| now.duration_since(entry.seen) < MEMORY);
+            self.entries.retain(|_, entry| now.duration_since(entry.seen) < TTL);
             self.served.retain(|text| self.entries.contains_key(text));
             self.bytes = self.entries.keys().map(|text| size(text)).sum();
         }
-        self.until.is_some_and(|until| now < until)
+        !self.entries.is_empty()
     }
 }
 
@@ -110,17 +128,19 @@ fn size(text: &str) -> usize {
 impl Presence {
     /// Records the names that a socket client has read in the version `digest`.
     pub fn note_names(&self, digest: Digest, names: &[&str]) {
-        let (now, state) = (Instant::now(), &mut *self.usage.state());
-        for name in names.iter().filter(|name| !calls::is_call(name)) {
-            state.uses.add(name, digest, Some(self.connection), now);
-        }
+        self.note(digest, names.iter().copied().filter(|name| !calls::is_call(name)));
     }
 
     /// Records the uses in a batch of the game's reports.
     pub fn note_uses(&self, batch: &Batch) {
+        self.note(batch.digest, uses_of(batch));
+    }
+
+    fn note<'a>(&self, digest: Digest, texts: impl Iterator<Item = &'a str>) {
         let (now, state) = (Instant::now(), &mut *self.usage.state());
-        for text in uses_of(batch) {
-            state.uses.add(text, batch.digest, Some(self.connection), now);
+        let is_connected = |connection| state.games.contains_key(&connection);
+        for text in texts {
+            state.uses.add(text, digest, Some((self.connection, &is_connected)), now);
         }
     }
 }
@@ -134,12 +154,12 @@ impl Live {
     pub fn uses(&self, subjects: &BTreeSet<String>) -> BTreeSet<String> {
         let Some(usage) = self.channel_usage() else { return BTreeSet::new() };
         let (now, state) = (Instant::now(), usage.state());
-        let current = state.uses.entries.iter().filter(|(text, entry)| {
+        let current = state.uses.entries.keys().filter(|text| {
             subjects.contains(calls::subject(text))
-                && entry.is_current(now, |connection| state.games.contains_key(&connection))
+                && state.uses.is_current(text, now, &|game| state.games.contains_key(&game))
         });
         let unreported = state.has_unreported_game().then(|| UNREPORTED.to_owned());
-        current.map(|(text, _)| text.clone()).chain(unreported).collect()
+        current.cloned().chain(unreported).collect()
     }
 
     /// Describes an input that a client has lately omitted although this version needs it, unless that is an error.
@@ -148,7 +168,8 @@ impl Live {
         let (now, state) = (Instant::now(), traffic.usage.state());
         let calls = state.uses.served.iter().filter(|text| {
             let entry = state.uses.entries.get(*text);
-            entry.is_some_and(|entry| entry.version == self.digest() && now < entry.until)
+            entry.is_some_and(|entry| entry.version == self.digest())
+                && state.uses.is_current(text, now, &|_| false)
                 && !calls::words(text).contains(UNSTATED)
         });
         let calls = Vec::from_iter(calls.cloned());
@@ -171,38 +192,44 @@ mod tests {
     const OMITS: &str = "trigger.wish\tserved";
     const SUPPLIES: &str = "trigger.wish\tplayer\tserved";
 
-    /// Returns the first whole minute at which [`OMITS`] no longer counts, after these uses at these minutes.
-    fn ends(uses: &[(&str, u64)], reporter: Option<u64>, is_connected: bool) -> u64 {
+    /// Returns the first whole minute at which the first use no longer counts. Each has its minute and its reporter,
+    /// of which only 1 and 2 are still connected.
+    fn ends(uses: &[(&str, u64, Option<u64>)]) -> u64 {
         let (mut all, start) = (Uses::default(), Instant::now());
         let at = |minute: u64| start + Duration::from_secs(60 * minute);
-        uses.iter()
-            .for_each(|(text, minute)| all.add(text, Digest::default(), reporter, at(*minute)));
-        (0..).find(|minute| !all.entries[OMITS].is_current(at(*minute), |_| is_connected)).unwrap()
+        let is_connected: IsConnected<'_> = &|game| game <= 2;
+        for (text, minute, game) in uses {
+            all.add(text, Digest::default(), game.map(|game| (game, is_connected)), at(*minute));
+        }
+        (0..).find(|minute| !all.is_current(uses[0].0, at(*minute), is_connected)).unwrap()
     }
 
     #[test]
-    fn a_use_ends_a_minute_after_its_last_occurrence_unless_it_is_rare() {
-        assert_eq!(ends(&[(OMITS, 0), (OMITS, 0)], None, true), 1);
-        let rare = [(OMITS, 0), (OMITS, 10), (OMITS, 10)];
-        assert_eq!(ends(&rare, None, true), 40);
-        assert_eq!(ends(&[(OMITS, 0), (OMITS, 61)], None, true), 121);
-        assert_eq!((ends(&rare, Some(1), true), ends(&rare, Some(1), false)), (40, 11));
+    fn a_served_use_counts_for_an_hour_unless_a_later_call_supplies_more() {
+        assert_eq!(ends(&[(OMITS, 0, None)]), 60);
+        assert_eq!(ends(&[("param.price\tserved", 0, None)]), 60);
+        assert_eq!(ends(&[(OMITS, 0, None), (SUPPLIES, 1, None)]), 1);
+        assert_eq!(ends(&[(OMITS, 0, None), (SUPPLIES, 1, None), (OMITS, 2, None)]), 62);
+        assert_eq!(ends(&[(OMITS, 0, None), ("trigger.wish\tplayer\tserved\tbulk", 1, None)]), 60);
     }
 
     #[test]
-    fn a_corrected_game_ends_a_rare_omission_but_another_game_does_not() {
-        assert_eq!(ends(&[(OMITS, 0), (OMITS, 10), (SUPPLIES, 12)], None, true), 11);
-        let both = [(SUPPLIES, 0), (OMITS, 0), (SUPPLIES, 9), (OMITS, 10), (SUPPLIES, 12)];
-        assert_eq!(ends(&both, None, true), 40);
+    fn a_reported_call_counts_until_each_of_its_games_is_corrected_or_gone() {
+        let (omits, supplies) = ("trigger.wish", "trigger.wish\tplayer");
+        assert_eq!(ends(&[(omits, 0, Some(3))]), 1);
+        assert_eq!(ends(&[(omits, 0, Some(1)), (omits, 0, Some(3))]), 60);
+        assert_eq!(ends(&[(omits, 0, Some(1)), (supplies, 1, Some(1))]), 1);
+        assert_eq!(ends(&[(omits, 0, Some(1)), (supplies, 1, Some(2))]), 60);
+        assert_eq!(ends(&[("param.price", 0, Some(1))]), 1);
     }
 
     #[test]
     fn uses_are_bounded_and_forgotten() {
         let (mut all, start) = (Uses::default(), Instant::now());
         for index in 0..100 {
-            all.add(&format!("{index:0>60000}"), Digest::default(), Some(1), start);
+            all.add(&format!("{index:0>60000}"), Digest::default(), None, start);
         }
         assert!(all.trim(start) && all.bytes <= BYTES_MAX && all.entries.len() < 100);
-        assert!(!all.trim(start + MEMORY) && all.entries.is_empty() && all.bytes == 0);
+        assert!(!all.trim(start + TTL) && all.bytes == 0);
     }
 }
