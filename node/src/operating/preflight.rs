@@ -146,7 +146,7 @@ pub(super) async fn check(
         let retry = if failures.is_empty() {
             ""
         } else {
-            "if the games were just corrected, retry in a minute; "
+            "corrected games count after a minute, and clients of the agent within an hour; "
         };
         let hint = format!("nothing was changed; {retry}{history} shows the changes; {ALLOW_HINT}");
         return Err(Failure::new(Exit::Findings, reason).hint(hint));

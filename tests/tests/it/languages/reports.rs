@@ -16,10 +16,8 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
 
     driver.env("CAIRN_PROGRAM", "lobby é".repeat(1_000));
     let mut game = Dialogue::start(project, driver)?;
-    ensure!(
-        game.send("eval login now=1795208399999 seed=2 player=14 rate.logins=5")?
-            .starts_with("fired=")
-    );
+    // Drivers evaluate this trigger once, because they have no generated context for it.
+    ensure!(game.send("eval fair now=1795208399999 seed=2 player=14")?.starts_with("fired="));
     ensure!(game.send("eval nobody now=1 seed=1 player=1")? == "refused");
     let get = async |path: &str| http::send(api, "GET", path, &[], "").await?.ok();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -31,8 +29,8 @@ pub(super) fn check(project: &Project, mut driver: Command) -> Result<()> {
             errors.filter_map(|(_, count)| Value::as_u64(count)).sum::<u64>() == 1,
             "{traffic}"
         );
-        ensure!(counts["evaluations"] == json!({"login": 1}), "{traffic}");
-        ensure!(counts["fires"] == json!({"night_luck": 1}), "{traffic}");
+        ensure!(counts["evaluations"] == json!({"fair": 1}), "{traffic}");
+        ensure!(counts["fires"] == json!({"one_clock": 1}), "{traffic}");
         let games = &get("/v1/status").await?["usage"][0]["games"];
         let sdk = games[0]["sdk"].as_str().unwrap_or_default();
         ensure!(games[0]["count"] == 1 && sdk.ends_with(env!("CARGO_PKG_VERSION")), "{games}");

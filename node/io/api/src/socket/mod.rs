@@ -322,7 +322,7 @@ fn handle_frame(
             );
         }
         ClientFrame::Names(names) => {
-            presence.inspect(|presence| presence.note_names(session.live().digest(), &names));
+            presence.inspect(|presence| presence.note_names(&names));
         }
         ClientFrame::Failed(trigger, count, message) => {
             session.live().record_errors(trigger, count, &message)

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use cairn_bundle::inputs::Requirements;
 use cairn_bundle::inputs::calls::{self, SEPARATOR, SERVED, UNSTATED};
-use cairn_merkle::Digest;
 use cairn_sdk::report::{Batch, Count};
 use cairn_types::text::sanitize;
 use cairn_types::uses::{BULK, UNREPORTED};
@@ -31,8 +30,7 @@ pub(super) struct Uses {
 
 struct Entry {
     seen: Instant,
-    /// The version on which it last occurred.
-    version: Digest,
+    first_seen: Instant,
     /// The connections of the games that have reported it. Empty if the agent has served it.
     reporters: BTreeSet<u64>,
 }
@@ -41,25 +39,21 @@ type IsConnected<'a> = &'a dyn Fn(u64) -> bool;
 
 impl Uses {
     /// Records a use that a game has reported, or that the agent has served if there is no `reporter`.
-    fn add(
-        &mut self,
-        text: &str,
-        version: Digest,
-        reporter: Option<(u64, IsConnected<'_>)>,
-        now: Instant,
-    ) {
+    fn add(&mut self, text: &str, reporter: Option<(u64, IsConnected<'_>)>, now: Instant) {
         if !self.entries.contains_key(text) {
             if self.bytes + size(text) > BYTES_MAX {
                 return;
             }
             self.bytes += size(text);
-            self.entries
-                .insert(text.to_owned(), Entry { seen: now, version, reporters: BTreeSet::new() });
+            self.entries.insert(
+                text.to_owned(),
+                Entry { seen: now, first_seen: now, reporters: BTreeSet::new() },
+            );
             self.served
                 .extend((reporter.is_none() && calls::is_call(text)).then(|| text.to_owned()));
         }
         let Some(entry) = self.entries.get_mut(text) else { return };
-        (entry.seen, entry.version) = (now, version);
+        entry.seen = now;
         if let Some((reporter, is_connected)) = reporter
             && !entry.reporters.contains(&reporter)
         {
@@ -73,7 +67,7 @@ impl Uses {
     pub(super) fn add_served(&mut self, batch: &Batch, caller: Caller, now: Instant) {
         let words: &[&str] = if caller == Caller::Bulk { &[SERVED, BULK] } else { &[SERVED] };
         for text in uses_of(batch) {
-            self.add(&[&[text], words].concat().join(SEPARATOR), batch.digest, None, now);
+            self.add(&[&[text], words].concat().join(SEPARATOR), None, now);
         }
     }
 
@@ -81,30 +75,23 @@ impl Uses {
         let Some(entry) = self.entries.get(text) else { return false };
         let age = now.duration_since(entry.seen);
         let may_recur = || match (entry.reporters.is_empty(), calls::is_call(text)) {
-            (true, _) => self.corrections(text, entry).next().is_none(),
-            (false, true) => entry.reporters.iter().any(|game| {
-                is_connected(*game)
-                    && !self.corrections(text, entry).any(|one| one.reporters.contains(game))
-            }),
+            (true, _) => !self.is_corrected(text, entry),
+            // A process does not change its code.
+            (false, true) => entry.reporters.iter().any(|game| is_connected(*game)),
             (false, false) => false,
         };
         age < ENDED_TTL || (age < TTL && may_recur())
     }
 
-    /// Iterates over the later calls of the same kind that supply more.
-    fn corrections<'a>(
-        &'a self,
-        text: &'a str,
-        entry: &'a Entry,
-    ) -> impl Iterator<Item = &'a Entry> {
+    /// Returns whether a served call that supplies more has taken this one's place. One that had occurred before, as
+    /// a player's beside an anonymous visitor's, is no correction.
+    fn is_corrected(&self, text: &str, entry: &Entry) -> bool {
         let (subject, words) = (calls::subject(text), calls::words(text));
         let others = self.entries.range(subject.to_owned()..);
-        let others = others.take_while(move |(other, _)| calls::subject(other) == subject);
-        others.filter_map(move |(other, later)| {
+        others.take_while(|(other, _)| calls::subject(other) == subject).any(|(other, later)| {
             let more = calls::words(other);
-            let is_alike =
-                [SERVED, BULK].iter().all(|word| words.contains(word) == more.contains(word));
-            (later.seen > entry.seen && is_alike && words.is_subset(&more)).then_some(later)
+            let is_alike = words.contains(BULK) == more.contains(BULK);
+            later.first_seen > entry.seen && is_alike && words.is_subset(&more)
         })
     }
 
@@ -126,21 +113,21 @@ fn size(text: &str) -> usize {
 }
 
 impl Presence {
-    /// Records the names that a socket client has read in the version `digest`.
-    pub fn note_names(&self, digest: Digest, names: &[&str]) {
-        self.note(digest, names.iter().copied().filter(|name| !calls::is_call(name)));
+    /// Records the names that a socket client has read.
+    pub fn note_names(&self, names: &[&str]) {
+        self.note(names.iter().copied().filter(|name| !calls::is_call(name)));
     }
 
     /// Records the uses in a batch of the game's reports.
     pub fn note_uses(&self, batch: &Batch) {
-        self.note(batch.digest, uses_of(batch));
+        self.note(uses_of(batch));
     }
 
-    fn note<'a>(&self, digest: Digest, texts: impl Iterator<Item = &'a str>) {
+    fn note<'a>(&self, texts: impl Iterator<Item = &'a str>) {
         let (now, state) = (Instant::now(), &mut *self.usage.state());
         let is_connected = |connection| state.games.contains_key(&connection);
         for text in texts {
-            state.uses.add(text, digest, Some((self.connection, &is_connected)), now);
+            state.uses.add(text, Some((self.connection, &is_connected)), now);
         }
     }
 }
@@ -167,10 +154,7 @@ impl Live {
         let traffic = self.traffic.as_deref().filter(|_| !self.is_strict())?;
         let (now, state) = (Instant::now(), traffic.usage.state());
         let calls = state.uses.served.iter().filter(|text| {
-            let entry = state.uses.entries.get(*text);
-            entry.is_some_and(|entry| entry.version == self.digest())
-                && state.uses.is_current(text, now, &|_| false)
-                && !calls::words(text).contains(UNSTATED)
+            state.uses.is_current(text, now, &|_| false) && !calls::words(text).contains(UNSTATED)
         });
         let calls = Vec::from_iter(calls.cloned());
         drop(state);
@@ -199,26 +183,28 @@ mod tests {
         let at = |minute: u64| start + Duration::from_secs(60 * minute);
         let is_connected: IsConnected<'_> = &|game| game <= 2;
         for (text, minute, game) in uses {
-            all.add(text, Digest::default(), game.map(|game| (game, is_connected)), at(*minute));
+            all.add(text, game.map(|game| (game, is_connected)), at(*minute));
         }
         (0..).find(|minute| !all.is_current(uses[0].0, at(*minute), is_connected)).unwrap()
     }
 
     #[test]
-    fn a_served_use_counts_for_an_hour_unless_a_later_call_supplies_more() {
+    fn a_served_use_counts_for_an_hour_unless_a_new_call_supplies_more() {
         assert_eq!(ends(&[(OMITS, 0, None)]), 60);
         assert_eq!(ends(&[("param.price\tserved", 0, None)]), 60);
         assert_eq!(ends(&[(OMITS, 0, None), (SUPPLIES, 1, None)]), 1);
         assert_eq!(ends(&[(OMITS, 0, None), (SUPPLIES, 1, None), (OMITS, 2, None)]), 62);
+        let mixed = [(OMITS, 0, None), (SUPPLIES, 1, None), (OMITS, 2, None), (SUPPLIES, 3, None)];
+        assert_eq!(ends(&mixed), 62);
         assert_eq!(ends(&[(OMITS, 0, None), ("trigger.wish\tplayer\tserved\tbulk", 1, None)]), 60);
     }
 
     #[test]
-    fn a_reported_call_counts_until_each_of_its_games_is_corrected_or_gone() {
+    fn a_reported_call_counts_until_each_of_its_games_is_gone() {
         let (omits, supplies) = ("trigger.wish", "trigger.wish\tplayer");
         assert_eq!(ends(&[(omits, 0, Some(3))]), 1);
         assert_eq!(ends(&[(omits, 0, Some(1)), (omits, 0, Some(3))]), 60);
-        assert_eq!(ends(&[(omits, 0, Some(1)), (supplies, 1, Some(1))]), 1);
+        assert_eq!(ends(&[(omits, 0, Some(1)), (supplies, 1, Some(1))]), 60);
         assert_eq!(ends(&[(omits, 0, Some(1)), (supplies, 1, Some(2))]), 60);
         assert_eq!(ends(&[("param.price", 0, Some(1))]), 1);
     }
@@ -227,7 +213,7 @@ mod tests {
     fn uses_are_bounded_and_forgotten() {
         let (mut all, start) = (Uses::default(), Instant::now());
         for index in 0..100 {
-            all.add(&format!("{index:0>60000}"), Digest::default(), None, start);
+            all.add(&format!("{index:0>60000}"), None, start);
         }
         assert!(all.trim(start) && all.bytes <= BYTES_MAX && all.entries.len() < 100);
         assert!(!all.trim(start + TTL) && all.bytes == 0);

@@ -116,7 +116,7 @@ fn omissions(report: &Report) -> impl Iterator<Item = Finding> {
         Finding::with_fix(
             Code::InputOmitted,
             &format!("{name} on {channel}: {omission}, which a client omits, so it gets wrong answers"),
-            "make the client pass it; on versions that are released from now on, omitting it is an error",
+            "make the client pass it; once no client omits an input, new versions make that an error",
         )
         .on_channel(channel)
     })
