@@ -212,6 +212,7 @@ fn wheel(library: &Library, into: &Path) -> Result<(), String> {
         "src/cairn_game/__init__.py",
         "src/cairn_game/_content.py",
         "src/cairn_game/_error.py",
+        "src/cairn_game/_evaluation.py",
         "src/cairn_game/_events_native.py",
         "src/cairn_game/_fork.py",
         "src/cairn_game/_request.py",
