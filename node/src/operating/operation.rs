@@ -8,9 +8,9 @@ use cairn_client::address::Address;
 use cairn_client::{Client, channel, directive};
 use cairn_control::command::guard::Snapshot;
 use cairn_control::command::plan::{self, NO_CONTROLLER_KEY};
-use cairn_control::command::{Author, Change, Goal, breaking};
+use cairn_control::command::{Author, Change, Goal, breaking, check_default_channel};
 use cairn_gossip::rollout::CONTROLLER;
-use cairn_types::channels::{Channel, Rollout};
+use cairn_types::channels::{Channel, Channels, Rollout};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -55,10 +55,37 @@ pub(super) fn author(actor: String, reason: &str) -> Author {
     Author { actor, reason: reason.to_owned(), time_ms: wall_ms() }
 }
 
+/// Returns the channel that this process's command changes.
+///
+/// # Errors
+/// Exit code 2 if it is unknown, or must be named.
+pub(super) async fn changed_channel(
+    client: &Client,
+    requested: Option<&str>,
+) -> Result<String, Failure> {
+    changed_channel_in(client, &channel::informed_status(client).await?, requested).await
+}
+
+async fn changed_channel_in(
+    client: &Client,
+    status: &Status,
+    requested: Option<&str>,
+) -> Result<String, Failure> {
+    let name = channel::resolve_in(client, status, requested).await?;
+    // A controller without a channel of its own has a default only in a fleet with one channel.
+    if requested.is_none() && status.controller && !status.channels.is_empty() {
+        let Channels { channels } = client.read("/v1/channels").await?;
+        let args = std::env::args_os().skip(1).map(|arg| arg.to_string_lossy().into_owned());
+        check_default_channel(&name, &channels, &Vec::from_iter(args))?;
+    }
+    Ok(name)
+}
+
 impl<'a> Operation<'a> {
-    /// Reads the named channel, or the only one that the agent serves.
+    /// Reads the [`changed_channel`]. A dry run has the default channel of other reads.
     pub(super) async fn for_channel(
         requested: Option<&str>,
+        is_dry_run: bool,
         node: &'a NodeArgs,
         author: Author,
         format: Format,
@@ -66,7 +93,10 @@ impl<'a> Operation<'a> {
         let client = node.client()?;
         let status = Box::new(channel::informed_status(&client).await?);
         let (address, read_at) = (client.address().clone(), Instant::now());
-        let name = channel::resolve_in(&client, &status, requested).await?;
+        let name = match is_dry_run {
+            true => channel::resolve_in(&client, &status, requested).await?,
+            false => changed_channel_in(&client, &status, requested).await?,
+        };
         let operation = Operation::open(&name, node, author, format).await?;
         Ok(Operation { status: Some((status, address, read_at)), ..operation })
     }
