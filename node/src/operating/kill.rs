@@ -22,7 +22,7 @@ use hyper::Method;
 use serde::Serialize;
 
 use super::durable;
-use super::operation::author;
+use super::operation::{author, changed_channel};
 use super::stragglers::Stragglers;
 
 const EXAMPLES: &str = "Examples:
@@ -56,7 +56,7 @@ pub struct Args {
     /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = non_empty)]
     actor: Option<String>,
-    /// Have the leader enable the rule again after this time, such as 30m or 2h
+    /// Have the leader enable the rule again after this time, such as 30m or 2h. A longer kill keeps its end
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_ttl, requires = "target")]
     ttl: Option<Duration>,
     /// Accept a name that is not in the live version, such as a rule of a canary or a future version
@@ -118,53 +118,43 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     else {
         return list(&client, args.channel.channel.as_deref(), format).await;
     };
-    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    let name = changed_channel(&client, args.channel.channel.as_deref()).await?;
     let author = author(actor(args.actor.as_deref()), reason);
     let duration_ms = args.ttl.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
-    let mut attempts = 1;
+    let (started, mut attempts) = (Instant::now(), 1);
     loop {
         let known = read(&client, Some(&name)).await?;
         if let Some(snapshot) = &args.snapshot {
             snapshot.check(&channel::read(&client, &name).await?)?;
         }
-        let kill = Kill {
-            duration_ms,
-            ..command::disable(&known, &name, rule, &author, !args.unchecked)?
-        };
-        let started = Instant::now();
+        let kill = command::disable(&known, &name, rule, &author, duration_ms, !args.unchecked)?;
+        let may_retry = attempts < ATTEMPTS_MAX;
+        attempts += 1;
         match submit(&client, &args.node.keys, &kill).await {
-            // Retrying is safe: a kill switch does not depend on concurrent changes.
-            Err(failure) if failure.exit == Exit::Conflict && attempts < ATTEMPTS_MAX => {
-                attempts += 1
-            }
-            Err(failure) => return Err(failure),
-            Ok(()) => {
-                let is_permanent =
-                    |one: &&KillStatus| one.rule == *rule && one.off && one.lasts_ms.is_none();
-                if let Some(before) =
-                    known.kills.iter().find(is_permanent).filter(|_| duration_ms.is_some())
-                {
-                    output::note(&format!(
-                        "warning: {} had killed `{rule}` without a time limit; kill it again \
-                         without --for to keep it disabled",
-                        sanitize(&before.actor)
-                    ));
-                }
-                if known
-                    .fragments
-                    .get(rule)
-                    .is_some_and(|all| all.iter().any(|one| !kill.rules.contains(one)))
-                {
-                    output::note(&format!(
-                        "warning: `{rule}` has too many rules to record; some are enabled again if its file is renamed"
-                    ));
-                }
-                if let Some(hint) = command::param_hint(&known, rule) {
-                    output::note(&format!("warning: this changes no value: {hint}"));
-                }
-                return wait(&client, &kill, started, &args.node, format).await;
-            }
+            // Retrying is safe: the next record is built on the concurrent one.
+            Err(failure) if failure.exit == Exit::Conflict && may_retry => continue,
+            result => result?,
         }
+        if known
+            .fragments
+            .get(rule)
+            .is_some_and(|all| all.iter().any(|one| !kill.rules.contains(one)))
+        {
+            output::note(&format!(
+                "warning: `{rule}` has too many rules to record; some are enabled again if its file is renamed"
+            ));
+        }
+        if let Some(hint) = command::param_hint(&known, rule) {
+            output::note(&format!("warning: this changes no value: {hint}"));
+        }
+        let (report, in_effect) = wait(&client, &kill, started, &args.node).await?;
+        if command::lacks_expiry(&in_effect) && may_retry {
+            continue;
+        }
+        if let Some(warning) = command::end_warning(&in_effect, duration_ms) {
+            output::note(&format!("warning: {warning}"));
+        }
+        return report.print(format);
     }
 }
 
@@ -174,7 +164,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
 /// As [`run`]; exit code 2 if the rule is not disabled.
 pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> {
     let client = args.node.client()?;
-    let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
+    let name = changed_channel(&client, args.channel.channel.as_deref()).await?;
     let known = read(&client, Some(&name)).await?;
     let rule = args.rule.as_deref().or(args.param.as_deref()).unwrap_or_default();
     if let Some(snapshot) = &args.snapshot {
@@ -185,7 +175,7 @@ pub async fn unkill(args: &UnkillArgs, format: Format) -> Result<Exit, Failure> 
     let kill = command::enable(&known, &name, rule, &author)?;
     let started = Instant::now();
     submit(&client, &args.node.keys, &kill).await?;
-    wait(&client, &kill, started, &args.node, format).await
+    wait(&client, &kill, started, &args.node).await?.0.print(format)
 }
 
 /// Warns about kill switches that match nothing in the agent's live version. This runs after a successful
@@ -202,7 +192,8 @@ pub(super) async fn warn_unmatched(client: &Client, channel: &str) {
     let params = known.kills.iter().filter(|kill| kill.off).filter_map(KillStatus::param);
     for param in params.filter(|param| known.params.iter().any(|known| known == param)) {
         output::note(&format!(
-            "warning: the overrides of `{param}` stay disabled, new ones too, until `cairn unkill --param {param}`"
+            "warning: the overrides of `{param}` stay disabled, new ones too, until {}",
+            command::unkill_command(channel, &format!("{KILL_PREFIX}{param}"))
         ));
     }
 }
@@ -220,6 +211,9 @@ struct Report {
     channel: String,
     rule: String,
     off: bool,
+    /// The duration of the kill in effect, which may be another's longer one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lasts_ms: Option<u64>,
     confirmed: usize,
     nodes: usize,
     took_ms: f64,
@@ -228,6 +222,28 @@ struct Report {
     /// The hosts whose agents have stopped while their games ran.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     stopped: Vec<String>,
+}
+
+impl Report {
+    fn print(&self, format: Format) -> Result<Exit, Failure> {
+        let Report { channel, rule, confirmed, stopped, .. } = self;
+        match format {
+            Format::Json => output::json(self)?,
+            Format::Table => output::line(&format!(
+                "{channel}: {rule} is {} on {confirmed}/{} nodes in {}{}{}",
+                state(self.off),
+                self.nodes + stopped.len(),
+                duration::show(Duration::from_secs_f64(self.took_ms / 1_000.0)),
+                self.lasts_ms.map(|ms| format!(", for {}", format_ttl(ms))).unwrap_or_default(),
+                super::wait::stopped_suffix(stopped)
+            )),
+        }
+        Ok(Exit::Ok)
+    }
+}
+
+fn state(off: bool) -> &'static str {
+    if off { "disabled" } else { "enabled" }
 }
 
 async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), Failure> {
@@ -242,16 +258,15 @@ async fn submit(client: &Client, key_args: &KeyArgs, kill: &Kill) -> Result<(), 
     sent.and_then(ApiResponse::success).map(drop)
 }
 
-/// Waits until every live node has applied the record.
+/// Waits until every live node has applied the record. Also returns the kill switch that is then in effect.
 async fn wait(
     client: &Client,
     kill: &Kill,
     started: Instant,
     node: &NodeArgs,
-    format: Format,
-) -> Result<Exit, Failure> {
+) -> Result<(Report, KillStatus), Failure> {
     let (channel, rule, off) = (kill.channel.clone(), kill.rule.clone(), kill.off);
-    let state = if off { "disabled" } else { "enabled" };
+    let state = state(off);
     let mut stragglers = Stragglers::default();
     let (mut holder, mut attempts) = (client.address(), 1);
     loop {
@@ -283,31 +298,19 @@ async fn wait(
                 super::wait::check_unreachable_nodes(client, &channel, absent.unwrap_or_default())
                     .await?;
             let durable = durable::confirm(client, StateKind::Kills).await;
-            match format {
-                Format::Json => {
-                    output::json(&Report {
-                        channel,
-                        rule,
-                        off,
-                        confirmed,
-                        nodes,
-                        took_ms,
-                        durable,
-                        stopped,
-                    })?;
-                }
-                Format::Table => output::line(&format!(
-                    "{channel}: {rule} is {state} on {confirmed}/{} nodes in {}{}{}",
-                    nodes + stopped.len(),
-                    duration::show(took),
-                    match kill.duration_ms {
-                        Some(lasts_ms) => format!(", for {}", format_ttl(lasts_ms)),
-                        None => String::new(),
-                    },
-                    super::wait::stopped_suffix(&stopped)
-                )),
-            }
-            return Ok(Exit::Ok);
+            let lasts_ms = progress.lasts_ms;
+            let report = Report {
+                channel,
+                rule,
+                off,
+                lasts_ms,
+                confirmed,
+                nodes,
+                took_ms,
+                durable,
+                stopped,
+            };
+            return Ok((report, progress.clone()));
         }
         stragglers.show(state, (progress.confirmed, progress.nodes), &progress.behind, took);
         if let Some(status) = last_status {
@@ -388,6 +391,7 @@ mod tests {
             reason: "drops twice".to_owned(),
             time_ms: 1_700_000_000_000,
             lasts_ms: Some(7_200_000),
+            left_ms: None,
             counter: 1,
             confirmed: 3 - behind.len(),
             nodes: 3,

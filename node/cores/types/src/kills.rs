@@ -88,6 +88,10 @@ pub struct KillStatus {
     /// The duration after which the leader enables the rule again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasts_ms: Option<u64>,
+    /// The time left of the longest duration, counted from when this node received the kill or started. Absent if
+    /// a kill has no duration. Concurrent kills have it without `lasts_ms`, and do not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_ms: Option<u64>,
     /// The record's sequence number, which the next record increments.
     pub counter: u32,
     /// Number of live nodes that serve the channel and have applied the record.

@@ -87,7 +87,7 @@ fn timed_and_concurrent_kills_lapse_but_ended_ones_do_not() {
     ] {
         kills.insert(register, Time::ZERO);
     }
-    let in_use = InUse { channels: Vec::new(), kills: kills.statuses().collect() };
+    let in_use = InUse { channels: Vec::new(), kills: kills.statuses(Time::ZERO).collect() };
     let lapse = |rule| format!("the kill switch of `{rule}` on hunt/prod");
     for (key, count, rules) in
         [(ALICE, 4, &["merged", "timed"][..]), (BOB, 1, &["merged"]), (CONTROLLER, 1, &[])]

@@ -1,10 +1,12 @@
 //! `cairn kill` and `cairn unkill`: builds the record to sign, and checks its progress.
 
+use std::time::Duration;
+
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::{KILL_PREFIX, KillStatus, Kills};
-use cairn_types::suggest;
-use cairn_types::text::sanitize;
+use cairn_types::text::{sanitize, shell_word};
+use cairn_types::{duration, suggest};
 
 use super::change::Author;
 use crate::records::kill::Kill;
@@ -12,7 +14,15 @@ use crate::records::kill::Kill;
 /// Stands for the members that a starting agent may not know yet. It counts as a node that has not confirmed.
 pub(crate) const UNDISCOVERED: &str = "members not discovered yet";
 
+/// Separates a kill's own reason from the author and the reason of the longer kill that it replaces.
+const CONTINUES: &str = "; continues the kill by ";
+/// Maximum size of that author and reason.
+const CONTINUED_BYTES_MAX: usize = 300;
+
 /// Returns the record that disables a rule, a fragment or a parameter's overrides. `known` are the channel's kill switches.
+///
+/// The record replaces the kill in effect, so it keeps that kill's end if that is later. Writing nothing instead would
+/// let a concurrent unkill or expiry enable the rule.
 ///
 /// # Errors
 /// Exit code 2 if `check_name` is set and the live version has nothing of that name.
@@ -21,6 +31,7 @@ pub fn disable(
     channel: &str,
     rule: &str,
     author: &Author,
+    duration_ms: Option<u64>,
     check_name: bool,
 ) -> Result<Kill, Failure> {
     let previous = known.kills.iter().find(|kill| kill.rule == rule);
@@ -33,18 +44,55 @@ pub fn disable(
         known.fragments.get(rule).into_iter().flatten().chain(earlier).cloned().collect();
     rules.sort_unstable();
     rules.dedup();
-    // The names only protect against a rename; the size limit must not block the kill itself. Encoding the
-    // longest `--for` reserves space for the caller's value.
-    let mut kill = Kill {
-        off: true,
-        rules,
-        duration_ms: Some(u64::MAX),
-        ..next_record(previous, channel, rule, author)
-    };
+    let mut kill =
+        Kill { off: true, rules, duration_ms, ..next_record(previous, channel, rule, author) };
+    if let Some(longer) = previous.filter(|previous| outlasts(previous, duration_ms)) {
+        kill.duration_ms = left_ms(longer).map(|ms| ms.div_ceil(1_000).saturating_mul(1_000));
+        let first = match longer.reason.split_once(CONTINUES) {
+            Some((_, first)) => first.to_owned(),
+            None => format!("{}: {}", longer.actor, longer.reason),
+        };
+        kill.reason.extend([CONTINUES, &first[..first.floor_char_boundary(CONTINUED_BYTES_MAX)]]);
+    }
+    // The names only protect against a rename; the size limit must not block the kill itself.
     while !kill.rules.is_empty() && kill.encode().is_err() {
         kill.rules.truncate(kill.rules.len() * 7 / 8);
     }
-    Ok(Kill { duration_ms: None, ..kill })
+    Ok(kill)
+}
+
+/// Returns an upper bound of the time that a kill's author still asks for; `None` without a limit.
+fn left_ms(kill: &KillStatus) -> Option<u64> {
+    kill.left_ms.or(kill.lasts_ms)
+}
+
+fn outlasts(kill: &KillStatus, duration_ms: Option<u64>) -> bool {
+    kill.off && duration_ms.is_some_and(|own| left_ms(kill).is_none_or(|left| left > own))
+}
+
+/// Returns whether concurrent kills keep a rule disabled for good, although each has a duration. One more record,
+/// which has seen them all, ends with the longest.
+pub fn lacks_expiry(kill: &KillStatus) -> bool {
+    kill.off && kill.lasts_ms.is_none() && kill.left_ms.is_some()
+}
+
+/// Returns a warning if the kill in effect does not end after the requested time.
+pub fn end_warning(kill: &KillStatus, requested_ms: Option<u64>) -> Option<String> {
+    let KillStatus { channel, rule, actor, reason, .. } = kill;
+    (kill.lasts_ms != requested_ms).then_some(())?;
+    let (end, state) = match kill.lasts_ms {
+        Some(ms) => (format!("for {}", duration::format_exact(Duration::from_millis(ms))), "is"),
+        None => (format!("until {}", unkill_command(channel, rule)), "stays"),
+    };
+    let text =
+        format!("`{rule}` {state} disabled {end}, because of another kill ({actor}: {reason})");
+    Some(sanitize(&text).into_owned())
+}
+
+/// Returns the command that ends the kill switch of this name, in backticks.
+pub fn unkill_command(channel: &str, name: &str) -> String {
+    let (flag, name) = name.strip_prefix(KILL_PREFIX).map_or(("", name), |name| ("--param ", name));
+    format!("`cairn unkill {flag}{} --channel {channel} --reason TEXT`", shell_word(name))
 }
 
 /// Returns whether the live version has something that a kill switch of this name disables.
@@ -101,13 +149,15 @@ pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Resu
     }
     let hint = match off().find(|kill| kill.rules.iter().any(|covered| covered == rule)) {
         Some(fragment) => {
+            let name = &fragment.rule;
             format!(
-                "it is part of the disabled fragment `{0}`: run `cairn unkill {0}`",
-                fragment.rule
+                "it is part of the disabled fragment `{name}`: run {}",
+                unkill_command(channel, name)
             )
         }
         None if off().any(|kill| kill.param() == Some(rule)) => {
-            format!("its overrides are: run `cairn unkill --param {rule}`")
+            let name = format!("{KILL_PREFIX}{rule}");
+            format!("its overrides are: run {}", unkill_command(channel, &name))
         }
         None if off().next().is_none() => "no rules are disabled on this channel".to_owned(),
         None => suggest::hint(rule, off().map(|kill| kill.rule.as_str())),
@@ -182,7 +232,75 @@ mod tests {
         let fragments = [("big".to_owned(), rules)].into();
         let known = Kills { names: vec!["big".to_owned()], fragments, ..Kills::default() };
         let author = Author { actor: "ops".to_owned(), reason: "crashes".to_owned(), time_ms: 1 };
-        let kill = disable(&known, "hunt/prod", "big", &author, true).unwrap();
+        let kill = disable(&known, "hunt/prod", "big", &author, Some(1), true).unwrap();
         assert!(kill.off && kill.rules.len() > 100 && kill.encode().is_ok());
+    }
+
+    fn by_alice(off: bool, lasts_ms: Option<u64>, left_ms: Option<u64>) -> KillStatus {
+        let [channel, rule, actor, reason] = ["h/p", "pay", "alice", "dupes"].map(str::to_owned);
+        KillStatus { channel, rule, off, actor, reason, lasts_ms, left_ms, ..KillStatus::default() }
+    }
+
+    fn by_bob(previous: KillStatus, duration_ms: Option<u64>) -> Kill {
+        let known = Kills { kills: vec![previous], ..Kills::default() };
+        let author = Author { actor: "bob".to_owned(), reason: "peak".to_owned(), time_ms: 1 };
+        disable(&known, "h/p", "pay", &author, duration_ms, true).unwrap()
+    }
+
+    #[test]
+    fn the_longer_kill_wins() {
+        let (minute, hour) = (Some(60_000), Some(3_600_000));
+        for (case, previous, requested, expected) in [
+            ("no limit", by_alice(true, None, None), minute, None),
+            ("longer", by_alice(true, hour, Some(99_001)), minute, Some(100_000)),
+            ("longer, but nearly over", by_alice(true, hour, Some(5)), minute, minute),
+            ("shorter", by_alice(true, minute, minute), hour, hour),
+            ("repeated", by_alice(true, Some(1_500), Some(1_500)), Some(1_500), Some(1_500)),
+            ("made permanent", by_alice(true, hour, hour), None, None),
+            ("both permanent", by_alice(true, None, None), None, None),
+            ("concurrent", by_alice(true, None, hour), minute, hour),
+            ("at a 0.11 agent", by_alice(true, hour, None), minute, hour),
+            ("after an unkill", by_alice(false, None, None), minute, minute),
+        ] {
+            let kill = by_bob(previous, requested);
+            let reason = match expected == requested {
+                true => "peak",
+                false => "peak; continues the kill by alice: dupes",
+            };
+            assert_eq!(
+                (kill.off, kill.duration_ms, &*kill.reason),
+                (true, expected, reason),
+                "{case}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_continued_reason_names_the_first_author_and_does_not_grow() {
+        let mut previous = KillStatus { reason: "é".repeat(1_900), ..by_alice(true, None, None) };
+        let first = by_bob(previous.clone(), Some(1));
+        assert!(first.reason.contains("by alice: é") && first.reason.len() < 400);
+        (previous.actor, previous.reason) = (first.actor, first.reason.clone());
+        assert_eq!(by_bob(previous, Some(1)).reason, first.reason);
+    }
+
+    #[test]
+    fn an_end_other_than_the_requested_one_is_reported() {
+        let (minute, hour) = (Some(60_000), Some(3_600_000));
+        let unkill = "stays disabled until `cairn unkill pay --channel h/p --reason TEXT`";
+        for (kill, requested, end, is_repeated) in [
+            (by_alice(true, minute, Some(9)), minute, None, false),
+            (by_alice(true, None, None), None, None, false),
+            (by_alice(true, hour, hour), minute, Some("is disabled for 1h"), false),
+            (by_alice(true, None, None), minute, Some(unkill), false),
+            (by_alice(true, None, hour), minute, Some(unkill), true),
+        ] {
+            let expected =
+                end.map(|end| format!("`pay` {end}, because of another kill (alice: dupes)"));
+            assert_eq!(
+                (end_warning(&kill, requested), lacks_expiry(&kill)),
+                (expected, is_repeated)
+            );
+        }
     }
 }

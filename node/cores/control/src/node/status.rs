@@ -361,7 +361,7 @@ impl Control {
             }
         };
         self.kills
-            .statuses()
+            .statuses(now)
             .filter(|kill| channel.is_none_or(|channel| channel == kill.channel))
             .map(progress)
             .collect()

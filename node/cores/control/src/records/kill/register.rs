@@ -102,9 +102,18 @@ impl Register {
         &self.latest
     }
 
-    /// Returns the record that decides whether the rule is disabled: a kill, if there is one.
+    /// Returns the record that decides whether the rule is disabled: the longest kill, if there is one.
     pub fn effective(&self) -> &Kill {
-        &self.records().find(|record| record.kill.off).unwrap_or(&self.latest).kill
+        let kills = self.records().map(|record| &record.kill).filter(|kill| kill.off);
+        let longest = kills.min_by_key(|kill| Reverse(kill.duration_ms.unwrap_or(u64::MAX)));
+        longest.unwrap_or(&self.latest.kill)
+    }
+
+    /// Returns the time after which the leader enables the rule. An expiry ends only the kill that it embeds, so
+    /// concurrent kills have none.
+    pub(super) fn duration_ms(&self) -> Option<u64> {
+        let kill = &self.latest.kill;
+        kill.duration_ms.filter(|_| kill.off && self.concurrent.is_empty())
     }
 
     /// Returns an order that is equal on nodes with the same counter and the same effect. Without concurrent

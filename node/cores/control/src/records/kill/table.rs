@@ -154,8 +154,9 @@ impl Kills {
     }
 
     /// Returns every register, without its progress in the fleet.
-    pub(crate) fn statuses(&self) -> impl Iterator<Item = KillStatus> {
-        self.registers().map(|register| {
+    pub(crate) fn statuses(&self, now: Time) -> impl Iterator<Item = KillStatus> {
+        self.entries.values().map(move |Entry { register, since, .. }| {
+            let elapsed_ms = u64::try_from(now.since(*since).as_millis()).unwrap_or(u64::MAX);
             let kill = register.effective();
             KillStatus {
                 channel: kill.channel.clone(),
@@ -164,8 +165,8 @@ impl Kills {
                 actor: kill.actor.clone(),
                 reason: kill.reason.clone(),
                 time_ms: kill.time_ms,
-                // Only the latest record can expire; a concurrent kill stays until an unkill.
-                lasts_ms: kill.duration_ms.filter(|_| register.records().count() == 1),
+                lasts_ms: register.duration_ms(),
+                left_ms: kill.duration_ms.map(|ms| ms.saturating_sub(elapsed_ms)),
                 counter: register.latest().kill.counter,
                 confirmed: 0,
                 nodes: 0,
@@ -197,8 +198,7 @@ impl Kills {
 
 impl Entry {
     fn expires_at(&self) -> Option<Time> {
-        let kill = &self.register.latest().kill;
-        Some(self.since.plus(Duration::from_millis(kill.duration_ms.filter(|_| kill.off)?)))
+        Some(self.since.plus(Duration::from_millis(self.register.duration_ms()?)))
     }
 }
 
@@ -276,6 +276,28 @@ mod tests {
         assert!(kills.take_expired(at(104)).is_empty());
         assert_eq!(kills.take_expired(at(105)).len(), 1);
         assert!(kills.take_expired(at(200)).is_empty());
+    }
+
+    #[test]
+    fn concurrent_kills_do_not_expire_and_report_the_longest_time_left() {
+        let timed = |duration_ms: &Option<u64>| {
+            let Record { kill, signed } = record("h/a", "loot", 1, true);
+            let body = Kill { duration_ms: *duration_ms, ..kill }.encode().unwrap();
+            Register::from(Record::new(Signed { body, ..signed }).unwrap())
+        };
+        for (durations, lasts_ms, left_ms) in [
+            (&[Some(50)][..], Some(50), Some(30)),
+            (&[Some(10)], Some(10), Some(0)),
+            (&[None], None, None),
+            (&[Some(50), Some(90)], None, Some(70)),
+            (&[Some(50), None], None, None),
+        ] {
+            let mut kills = Kills::default();
+            kills.insert(durations.iter().map(timed).reduce(|a, b| a.merge(&b)).unwrap(), at(100));
+            let status = kills.statuses(at(120)).next().unwrap();
+            assert_eq!((status.lasts_ms, status.left_ms), (lasts_ms, left_ms), "{durations:?}");
+            assert_eq!(kills.take_expired(at(999)).is_empty(), lasts_ms.is_none(), "{durations:?}");
+        }
     }
 
     #[test]
