@@ -1,6 +1,7 @@
 //! A simulated coordinator that orders directives. Nodes usually receive the newest one, sometimes a
 //! stale one or none, and occasionally the coordinator itself reverts to an older state.
 
+use cairn_gossip::directive::ROLLBACK;
 use cairn_gossip::{
     Body, BundleHead, ChannelRecord, Directive, Epoch, Frame, Input, SignedBatch, SignedDirective,
 };
@@ -68,6 +69,7 @@ impl Coordinator {
     /// Builds the channel's next record, which makes a bundle live.
     fn record(&self, head: &BundleHead, generation: u64, time_ms: u64) -> Option<ChannelRecord> {
         let before = self.records.last();
+        let was_live = before.is_some_and(|record| record.versions().contains(&head.bundle));
         let directive = Directive {
             format: cairn_gossip::directive::DIRECTIVE_FORMAT,
             channel: CHANNEL.to_owned(),
@@ -78,7 +80,7 @@ impl Coordinator {
             previous: before.and_then(ChannelRecord::newest).map(SignedDirective::digest),
             break_glass: false,
             actor: "operator".to_owned(),
-            writer: "simulation".to_owned(),
+            writer: if was_live { ROLLBACK } else { "simulation" }.to_owned(),
             reason: "release".to_owned(),
             time_ms,
             prior: before.map_or(Vec::new(), |record| record.prior_versions(&head.bundle.digest)),
@@ -169,9 +171,12 @@ impl World {
         self.make_live(publisher, known)
     }
 
-    /// Makes the version before the newest one live again. Returns the generation.
+    /// Makes the previously live version live again. Returns the generation.
     pub(super) fn roll_back(&mut self, publisher: usize) -> u64 {
-        self.make_live(publisher, self.coordinator.bundles.len().saturating_sub(2))
+        let Coordinator { bundles, records, .. } = &self.coordinator;
+        let versions = records.last().map_or(Vec::new(), ChannelRecord::versions);
+        let target = bundles.iter().position(|one| versions.get(1) == Some(&one.head.bundle));
+        self.make_live(publisher, target.unwrap_or_default())
     }
 
     fn make_live(&mut self, publisher: usize, target: usize) -> u64 {

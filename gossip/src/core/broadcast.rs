@@ -8,6 +8,9 @@
 //! heartbeat, and from no tree within 100 ms, floods it. A hung host or a dead proposer
 //! thus delays the nodes downstream by about 0.3 s in an idle fleet, and by up to the 2 s heartbeat period in
 //! a busy one.
+//!
+//! A rollback must not wait for that, so its proposer floods it, like a kill switch. It names the
+//! [`flood_origin`] instead of itself, and the trees stay as they are.
 
 use std::collections::VecDeque;
 
@@ -17,7 +20,10 @@ use cairn_merkle::{Digest, decode};
 use super::Core;
 use crate::interface::effects::Effects;
 use crate::interface::output::Class;
-use crate::records::directive::{ChannelRecord, DIRECTIVE_BYTES_MAX, Directive, SignedDirective};
+use crate::records::directive::{
+    ChannelRecord, DIRECTIVE_BYTES_MAX, Directive, Kind, SignedDirective,
+};
+use crate::records::notice::Notice;
 use crate::types::id::{NodeId, Peer};
 use crate::wire::frame::{Body, Record};
 use crate::wire::patch;
@@ -30,11 +36,11 @@ const SIGNED_BYTES_MAX: usize = DIRECTIVE_BYTES_MAX + 128;
 /// The route by which a channel record arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
-    /// The broadcast tree of the proposing node.
+    /// The broadcast of this origin: the proposing node, or a [`flood_origin`].
     Tree(NodeId),
     /// Anti-entropy.
     Repair,
-    /// Over every link, because a tree failed. A flood ends at the nodes that have the record.
+    /// A flood of the whole record, because a tree failed. It ends at the nodes that have the record.
     Flood,
 }
 
@@ -55,7 +61,44 @@ impl RecentOrigins {
     }
 }
 
+/// Returns the origin under which a record is flooded. It is new for each record, and no node's id. So no link is
+/// pruned for it, and a node that takes it for a tree's root also pushes the record to its whole view.
+fn flood_origin(record: &Digest) -> NodeId {
+    NodeId(std::array::from_fn(|at| record.0[at]))
+}
+
 impl Core {
+    /// Returns the origin under which this node broadcasts a record that was proposed here.
+    pub(crate) fn origin_of_proposal(&self, digest: &Digest, record: &ChannelRecord) -> NodeId {
+        let mut chain = record.chain.iter().map_while(|one| Directive::decode(&one.body).ok());
+        let kind = chain.next().and_then(|newest| Kind::of(&newest, chain.next().as_ref()));
+        if kind.is_some_and(Kind::is_rollback) { flood_origin(digest) } else { self.own.node }
+    }
+
+    /// Sends a frame to every connected peer in the view except `from`.
+    ///
+    /// A kill switch or a rollback also goes to the connected peers outside the view. A node that joined late is in
+    /// few views beyond its two ring neighbors', so the loss of those could cut it off. Both use the same links,
+    /// so that a rollback cannot overtake a kill switch.
+    pub(crate) fn flood(
+        &self,
+        body: &Body,
+        from: Option<Peer>,
+        trace: Option<&str>,
+        fx: &mut Effects<'_>,
+    ) {
+        let is_urgent = match body {
+            Body::Notice(notice) => notice.kind == Notice::KILL,
+            Body::DirectiveDelta { .. } | Body::Broadcast { .. } => true,
+            _ => false,
+        };
+        let view = &self.overlay.view;
+        let peers = view.up().chain(view.outside().filter(|_| is_urgent));
+        for to in peers.filter(|to| from != Some(*to)) {
+            fx.send_traced(to, body.clone(), Class::Directive, trace);
+        }
+    }
+
     /// Returns the candidates for an eager push: the view, and peers outside it that sent a graft.
     pub(crate) fn push_candidates(&self) -> impl Iterator<Item = Peer> {
         let others =
@@ -81,7 +124,7 @@ impl Core {
         self.overlay.trees.on_first_delivery(origin, from);
     }
 
-    /// Pushes a new record to the eager peers of `origin`, except `from`.
+    /// Pushes a new record to the eager peers of `origin` except `from`, or floods it.
     pub(crate) fn broadcast(
         &mut self,
         origin: NodeId,
@@ -91,6 +134,9 @@ impl Core {
         fx: &mut Effects<'_>,
     ) {
         self.overlay.recent_origins.insert(digest, origin);
+        if origin == flood_origin(&digest) {
+            return self.flood(&broadcast_body(origin, record), from, trace, fx);
+        }
         if let Some(from) = from {
             self.on_first_delivery(origin, from);
         }
@@ -149,7 +195,8 @@ impl Core {
 
     /// Prunes the sender of a duplicate if the same origin's tree delivered the record first.
     pub(crate) fn on_duplicate(&mut self, origin: NodeId, digest: &Digest, from: Peer) {
-        if self.overlay.recent_origins.origin(digest) == Some(origin) {
+        let first = self.overlay.recent_origins.origin(digest);
+        if first == Some(origin) && origin != flood_origin(digest) {
             self.overlay.trees.on_duplicate(origin, from);
         }
     }

@@ -88,7 +88,8 @@ impl Core {
             |record: &&ChannelRecord| record.newest().is_some_and(|d| d.digest() == digest);
         if let Some(record) = self.records.channels.record(channel).filter(is_proposed).cloned() {
             self.records.proposed.remove(channel);
-            self.broadcast(self.own.node, (digest, &Record::Channel(record)), None, trace, fx);
+            let origin = self.origin_of_proposal(&digest, &record);
+            self.broadcast(origin, (digest, &Record::Channel(record)), None, trace, fx);
         }
     }
 
@@ -211,19 +212,6 @@ impl Core {
         self.drop_revoked_notices(fx);
         self.apply_pending_kills(fx);
         self.on_change(fx);
-    }
-
-    /// Sends a small frame to every connected peer in the view except `from`.
-    pub(crate) fn flood(
-        &self,
-        body: &Body,
-        from: Option<Peer>,
-        trace: Option<&str>,
-        fx: &mut Effects<'_>,
-    ) {
-        for to in self.overlay.view.up().filter(|to| from.is_none_or(|from| from != *to)) {
-            fx.send_traced(to, body.clone(), Class::Directive, trace);
-        }
     }
 
     /// Recomputes the retained bundles and starts fetching missing content.

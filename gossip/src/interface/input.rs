@@ -86,7 +86,8 @@ pub enum Input {
     Aggregator(Option<NodeId>),
     /// The writes of [`crate::Output::Persist`] are on disk and synced.
     Persisted { ticket: u64 },
-    /// A local operator proposes a channel record, which is broadcast along this node's tree.
+    /// A local operator proposes a channel record, which is broadcast along this node's tree, or flooded if it
+    /// is a rollback.
     Propose {
         /// The channel's record: see [`ChannelRecord::following`].
         record: ChannelRecord,

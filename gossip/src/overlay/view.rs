@@ -329,6 +329,11 @@ impl View {
         self.up_since().map(|(peer, _)| peer)
     }
 
+    /// Returns the connected peers outside the view. Most of them have this node in theirs.
+    pub(crate) fn outside(&self) -> impl Iterator<Item = Peer> {
+        self.open.iter().copied().filter(|peer| !self.contains(peer))
+    }
+
     /// Returns the peers in the view that have been connected for at least `time`.
     pub(crate) fn up_for(&self, time: Duration, now: Time) -> impl Iterator<Item = Peer> {
         self.up_since().filter(move |(_, since)| now.since(*since) >= time).map(|(peer, _)| peer)

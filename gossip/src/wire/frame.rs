@@ -291,6 +291,7 @@ pub enum Body {
     },
     /// A directive that is broadcast as a delta against its predecessor, which the receiver probably has.
     DirectiveDelta {
+        /// The proposing node, or the first bytes of the directive's digest if it is flooded.
         origin: NodeId,
         channel: String,
         /// The first bytes of the predecessor's digest.

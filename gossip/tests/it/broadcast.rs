@@ -1,9 +1,11 @@
 //! The cost of a broadcast in messages, bytes and time.
 
 use bytes::Bytes;
-use cairn_gossip::{Body, ChannelRecord, Frame, Input, Level};
+use cairn_gossip::directive::{BRIDGE, ROLLBACK};
+use cairn_gossip::rollout::CONTROLLER;
+use cairn_gossip::{Body, BundleRef, ChannelRecord, Epoch, Frame, Input, Level, Notice, Replica};
 
-use crate::net::{Net, directive, event};
+use crate::net::{Net, directive, directive_with, event, notice};
 
 const NODES: u8 = 50;
 
@@ -151,30 +153,128 @@ fn content_is_fetched_if_its_announced_delta_is_wrong() {
     assert_eq!(net.nodes[&2].rejected, []);
 }
 
-/// Returns a fleet with established broadcast trees, and a rollback directive for it.
-fn prepare_rollback() -> (Net, ChannelRecord) {
+/// Returns a fleet with established broadcast trees, and a directive that releases an earlier version again.
+fn prepare_directive() -> (Net, ChannelRecord) {
     let (mut net, mut record) = (joined_net(), None);
     (1..=3).for_each(|number| release(&mut net, number, &mut record));
-    let rollback = directive(record.as_ref(), 4, &net.add_version(7, 2).bundle);
+    let next = directive(record.as_ref(), 4, &net.add_version(7, 2).bundle);
     net.run(2_000);
     net.sent.clear();
-    (net, rollback)
+    (net, next)
 }
 
 fn all_have(net: &Net, record: &ChannelRecord) -> bool {
     net.nodes.values().all(|node| node.replica.channel("hunt/prod") == Some(record))
 }
 
+/// The time in which a push reaches every node, and a quarter of the delay of a heartbeat.
+const PUSH_MS: u64 = 50;
+
+/// Returns a fleet that has two versions and has released the first, and the versions.
+fn prepare_rollbacks() -> (Net, [BundleRef; 2]) {
+    let mut net = joined_net();
+    let versions = [1, 2].map(|number| net.add_version(7, number).bundle);
+    net.run(1_000);
+    release_everywhere(&mut net, &versions[0]);
+    (net, versions)
+}
+
+/// Returns the directive that follows the one at node 7.
+fn successor(net: &Net, target: &BundleRef, (writer, break_glass): (&str, bool)) -> ChannelRecord {
+    let replica = &net.nodes[&7].replica;
+    let generation = replica.generation("hunt/prod") + 1;
+    directive_with(replica.channel("hunt/prod"), generation, target, |directive| {
+        (directive.writer, directive.break_glass) = (writer.to_owned(), break_glass);
+    })
+}
+
+fn release_everywhere(net: &mut Net, target: &BundleRef) {
+    let record = successor(net, target, ("cli rollout", false));
+    net.input(7, Input::Propose { record: record.clone(), trace: None });
+    net.until(5_000, "directive replicated", |net| all_have(net, &record));
+    net.run(500);
+}
+
+/// Silences every node that has the least known node in its view, and gives node 7 an input. Returns the
+/// survivors that are not `done` after [`PUSH_MS`].
+fn late_after_loss(net: &mut Net, input: Input, done: impl Fn(&Replica) -> bool) -> Vec<u8> {
+    let viewers = |viewed: u8| {
+        let has = |n: &u8| {
+            net.nodes[n].replica.view().iter().any(|(member, _)| member.peer == net.peer(viewed))
+        };
+        Vec::from_iter((1..=NODES).filter(has))
+    };
+    let losses = (1..=NODES).filter(|n| *n != 7).map(viewers).filter(|lost| !lost.contains(&7));
+    let lost = losses.min_by_key(Vec::len).unwrap();
+    // Their connections stay open, as after a power cut.
+    net.blocked.extend(lost.iter().flat_map(|x| (1..=NODES).flat_map(move |y| [(*x, y), (y, *x)])));
+    net.input(7, input);
+    net.run(PUSH_MS);
+    let late = (1..=NODES).filter(|n| !lost.contains(n) && !done(&net.nodes[n].replica)).collect();
+    net.blocked.clear();
+    net.until(10_000, "the lost nodes catch up", |net| {
+        net.nodes.values().all(|node| done(&node.replica))
+    });
+    late
+}
+
+#[test]
+fn rollbacks_and_kills_reach_every_survivor_of_a_loss_without_repair() {
+    let (mut net, [good, bad]) = prepare_rollbacks();
+    for (author, is_rollback) in [
+        ((ROLLBACK, false), true),
+        ((ROLLBACK, true), true),
+        ((CONTROLLER, false), true),
+        ((BRIDGE, false), true),
+        // Shows that the loss breaks the tree.
+        (("cli rollout", false), false),
+    ] {
+        release_everywhere(&mut net, &bad);
+        let record = successor(&net, &good, author);
+        let input = Input::Propose { record: record.clone(), trace: None };
+        let late =
+            late_after_loss(&mut net, input, |one| one.channel("hunt/prod") == Some(&record));
+        assert_eq!(late.is_empty(), is_rollback, "{author:?}: {late:?} are late");
+    }
+    let kill = Input::Notice(notice(Notice::KILL, Epoch::default()));
+    let late = late_after_loss(&mut net, kill, |one| one.notices(Notice::KILL).next().is_some());
+    assert!(late.is_empty(), "kill: {late:?} are late");
+}
+
+#[test]
+fn rollback_is_flooded_as_a_delta_past_watchers_and_leaves_the_tree_intact() {
+    let (mut net, [good, bad]) = prepare_rollbacks();
+    release_everywhere(&mut net, &bad);
+    let record = successor(&net, &good, (ROLLBACK, false));
+    net.sent.clear();
+    for watcher in 1..=10 {
+        net.input(watcher, Input::Watched { record: record.clone(), trace: None });
+    }
+    net.run(5);
+    net.input(7, Input::Propose { record: record.clone(), trace: None });
+    net.until(PUSH_MS, "flooded to all nodes", |net| all_have(net, &record));
+    net.run(1_000);
+    // Each link carries it in both directions, except back to where a node first got it from.
+    let expected = 2 * net.links.len() as u64 - u64::from(NODES - 1);
+    assert_eq!(net.sent["next"].0, expected, "{:?}", net.sent);
+    assert!(bytes_per_node(&net) * u64::from(NODES) <= 400 * expected, "{:?}", net.sent);
+
+    net.sent.clear();
+    release_everywhere(&mut net, &bad);
+    let sends = sends_per_node(&net, "next") + sends_per_node(&net, "channel");
+    assert!(sends <= 1.05, "{:?}", net.sent);
+}
+
 #[test]
 #[ignore = "slow: a large fleet, or a long time"]
 fn directive_is_sent_once_per_node_despite_coordinator_watchers() {
-    let (mut net, rollback) = prepare_rollback();
+    let (mut net, next) = prepare_directive();
     for watcher in 1..=10 {
-        net.input(watcher, Input::Watched { record: rollback.clone(), trace: None });
+        net.input(watcher, Input::Watched { record: next.clone(), trace: None });
     }
     net.run(5);
-    net.input(7, Input::Propose { record: rollback.clone(), trace: None });
-    net.until(50, "pushed to all nodes", |net| all_have(net, &rollback));
+    net.input(7, Input::Propose { record: next.clone(), trace: None });
+    net.until(50, "pushed to all nodes", |net| all_have(net, &next));
     net.run(1_000);
     assert!(
         sends_per_node(&net, "next") + sends_per_node(&net, "channel") <= 1.05,
@@ -187,9 +287,9 @@ fn directive_is_sent_once_per_node_despite_coordinator_watchers() {
 #[ignore = "slow: every node of fifty reports"]
 fn confirmations_of_a_directive_return_early_in_little_more_traffic() {
     let [(normal_ms, normal_bytes), (early_ms, early_bytes)] = [false, true].map(|is_awaited| {
-        let (mut net, rollback) = prepare_rollback();
-        net.input(7, Input::Propose { record: rollback.clone(), trace: None });
-        net.until(100, "pushed to all nodes", |net| all_have(net, &rollback));
+        let (mut net, next) = prepare_directive();
+        net.input(7, Input::Propose { record: next.clone(), trace: None });
+        net.until(100, "pushed to all nodes", |net| all_have(net, &next));
         net.run(if is_awaited { 0 } else { 3_000 });
         for n in 1..=NODES {
             net.input(n, Input::SetStatus(state(n, 4)));
@@ -223,7 +323,7 @@ fn queried_status_arrives_without_the_tree() {
 #[test]
 #[ignore = "slow: every node of fifty reports"]
 fn status_flush_does_not_delay_later_updates() {
-    let (mut net, _) = prepare_rollback();
+    let (mut net, _) = prepare_directive();
     for generation in [4, 6, 8, 10] {
         for n in 1..=NODES {
             net.input(n, Input::SetStatus(state(n, generation)));
@@ -268,10 +368,10 @@ fn flushed_status_survives_crash_of_origin_and_one_peer() {
 #[test]
 #[ignore = "slow: a large fleet, or a long time"]
 fn directive_propagates_after_proposer_crashes() {
-    let (mut net, rollback) = prepare_rollback();
+    let (mut net, next) = prepare_directive();
     net.crash(7);
-    net.input(3, Input::Watched { record: rollback.clone(), trace: None });
-    net.until(450, "repaired within one heartbeat", |net| all_have(net, &rollback));
+    net.input(3, Input::Watched { record: next.clone(), trace: None });
+    net.until(450, "repaired within one heartbeat", |net| all_have(net, &next));
 }
 
 #[test]
@@ -288,11 +388,11 @@ fn directive_bypasses_any_hung_node() {
 
 fn check_hung_nodes(nodes: &[u8]) {
     for &hung in nodes {
-        let (mut net, rollback) = prepare_rollback();
+        let (mut net, next) = prepare_directive();
         // The node's connections stay open, so the failure is still undetected.
         net.nodes.remove(&hung);
-        net.input(7, Input::Propose { record: rollback.clone(), trace: None });
-        net.until(600, "directive replicated", |net| all_have(net, &rollback));
+        net.input(7, Input::Propose { record: next.clone(), trace: None });
+        net.until(600, "directive replicated", |net| all_have(net, &next));
     }
 }
 
