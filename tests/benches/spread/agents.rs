@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use cairn_harness::http::Connection;
+use cairn_harness::signal::{self, Signal};
 use cairn_harness::{Cli, eventually_within};
+use cairn_tests::agent::Agent;
 use cairn_tests::cpu::cpu_nanos;
 use cairn_tests::fleet::{CHANNEL, Fleet, Node, Role, memory_directory};
 use cairn_tests::reader::read_versions;
@@ -18,7 +20,7 @@ use tokio::sync::mpsc;
 use crate::common::machine::Machine;
 use crate::common::messages::{Messages, Publisher, listen};
 
-/// The target of every rollback.
+/// The version that is live after the start.
 const FIRST_VERSION: &str = "1.0.0";
 const CONTROLLERS: usize = 3;
 /// More releases than a node retains.
@@ -35,7 +37,11 @@ pub(crate) struct Releases {
     rules: Rules,
     /// Activations: node, version and time.
     activations: mpsc::UnboundedReceiver<(usize, String, Instant)>,
-    nodes: usize,
+    /// The process id of each node.
+    processes: Vec<u32>,
+    live: String,
+    /// The target of a rollback.
+    previous: String,
     /// The CPU time that the last command had used when the first node served its version.
     pub(crate) lead_cpu: Duration,
 }
@@ -67,7 +73,9 @@ pub(crate) async fn start(binary: &Path, count: usize) -> Result<(Machine, Messa
         operator: fleet.cli(0)?,
         rules,
         activations,
-        nodes: count,
+        processes: fleet.agents.iter().filter_map(Agent::process).collect(),
+        live: String::new(),
+        previous: String::new(),
         lead_cpu: Duration::ZERO,
     };
     releases.release_past().await?;
@@ -119,7 +127,7 @@ impl Releases {
 
     /// Makes a version live; the time runs from the command's start to the last agent's swap.
     pub(crate) async fn roll_out(&mut self, version: &str) -> Result<Duration> {
-        self.time_activation(&["rollout", version], version).await
+        self.time_activation(&["rollout", version], version, &[]).await
     }
 
     /// Times `cairn rollout` until it exits, for the change that is costliest to summarize: a weight on which
@@ -134,12 +142,23 @@ impl Releases {
         Ok(started.elapsed())
     }
 
-    /// Rolls back to the previous version, which is always the first.
-    pub(crate) async fn roll_back(&mut self) -> Result<Duration> {
-        self.time_activation(&["rollback"], FIRST_VERSION).await
+    /// Rolls back the last release, just after the `lost` nodes have frozen. To their peers that looks like a power
+    /// cut. They resume once all others serve the version, and so the command succeeds.
+    pub(crate) async fn roll_back(&mut self, lost: &[usize]) -> Result<Duration> {
+        self.time_activation(&["rollback"], &self.previous.clone(), lost).await
     }
 
-    async fn time_activation(&mut self, subcommand: &[&str], version: &str) -> Result<Duration> {
+    async fn time_activation(
+        &mut self,
+        subcommand: &[&str],
+        version: &str,
+        lost: &[usize],
+    ) -> Result<Duration> {
+        self.previous = std::mem::replace(&mut self.live, version.to_owned());
+        let processes = &self.processes;
+        let signal_lost =
+            |signal| lost.iter().try_for_each(|node| signal::send(processes[*node], signal));
+        signal_lost(Signal::STOP)?;
         while self.activations.try_recv().is_ok() {}
         // The first version takes long: fifty agents compile it on the processors of one machine.
         let options = ["--channel", CHANNEL, "--reason", "bench", "--timeout", "2m"];
@@ -148,7 +167,9 @@ impl Releases {
         let command = self.operator.spawn(&command)?;
         let (process, command) = (command.id(), command.exits(0));
         let everywhere = async {
-            let (mut missing, mut last) = (vec![true; self.nodes], started);
+            let mut missing =
+                Vec::from_iter((0..processes.len()).map(|node| !lost.contains(&node)));
+            let mut last = started;
             while missing.contains(&true) {
                 let (node, served, at) = self.activations.recv().await.context("a reader ended")?;
                 if served == version {
@@ -159,6 +180,7 @@ impl Releases {
                     last = at;
                 }
             }
+            signal_lost(Signal::CONT)?;
             Ok(last - started)
         };
         let both = async { tokio::try_join!(command, everywhere) };

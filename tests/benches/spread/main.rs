@@ -4,8 +4,9 @@
 //!
 //! `cargo xtask bench spread [part…]`; the parts are in [`PARTS`]. `CAIRN_UNDER_TEST` names another build of
 //! this version. The baselines are `CAIRN_RIVAL` (another `cairn`), `CAIRN_SERF` (the serf binary) and
-//! `CAIRN_CHITCHAT` (the binary of `tests/rivals/chitchat`); each is skipped if unset. Every fleet has its
-//! own network namespace. All share this machine's CPUs, and keep their files on tmpfs if available.
+//! `CAIRN_CHITCHAT` (the binary of `tests/rivals/chitchat`); each is skipped if unset. `CAIRN_NODES`
+//! changes the size of the fleets. Each has its own network namespace.
+//! All share this machine's CPUs, and keep their files on tmpfs if available.
 #![allow(clippy::disallowed_methods, reason = "a bench reads the real clock")]
 
 mod agents;
@@ -24,11 +25,13 @@ use common::table::Table;
 use common::{name_of, programs, serf};
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
+use rand::seq::IteratorRandom as _;
 
 const NODES: usize = 50;
 /// `idle`: traffic, CPU and memory of an idle fleet. `event`: latency from publish to every consumer.
-/// `weight`: release and rollback of a version with one changed loot weight.
-const PARTS: [&str; 3] = ["idle", "event", "weight"];
+/// `weight`: release and rollback of a version with one changed loot weight. `loss`: rollback just after a tenth
+/// of the nodes is lost.
+const PARTS: [&str; 4] = ["idle", "event", "weight", "loss"];
 
 /// Time for startup traffic to end: the connections used for joining stay open for most of a minute. Any
 /// remainder would inflate the idle cost, which is subtracted from every other result.
@@ -48,11 +51,12 @@ const BASELINE_ROUNDS: usize = 14;
 const LOST_MAX: usize = 3;
 
 const WEIGHT_ROUNDS: usize = 30;
+const LOSS_ROUNDS: usize = 20;
 /// Wait after each command, to include the status gossip that follows it.
 const COOLDOWN: Duration = Duration::from_millis(800);
 
 /// The rows for `docs/benchmarks.md`, with their budgets.
-const BUDGETS: [(&str, &str); 10] = [
+const BUDGETS: [(&str, &str); 12] = [
     ("idle, traffic per node", "2 KB/s"),
     ("idle, private dirty memory", "8 MB"),
     ("event of 500 B, median", "25 ms"),
@@ -62,7 +66,9 @@ const BUDGETS: [(&str, &str); 10] = [
     ("one changed weight, command's CPU until the first node serves", "twice a rollback's"),
     ("rollback, command's CPU until the first node serves", ""),
     ("one changed weight, published and live, traffic per node", "4 KB"),
-    ("rollback, live everywhere, traffic per node", "4 KB"),
+    ("rollback, live everywhere, traffic per node", "12 KB"),
+    ("rollback without a loss, slowest", ""),
+    ("rollback after a tenth is lost, slowest", "twice that without a loss"),
 ];
 
 struct Contender {
@@ -88,16 +94,19 @@ async fn main() -> Result<()> {
     ensure!(unknown.is_none(), "{unknown:?} is not one of {}", PARTS.join(", "));
     let is_selected = |part: &str| arguments.is_empty() || arguments.iter().any(|arg| arg == part);
 
-    let table = run_until_signal(measure(is_selected)).await?;
+    let nodes = std::env::var("CAIRN_NODES").map_or(Ok(NODES), |count| count.parse());
+    let nodes = nodes.context("CAIRN_NODES is not a number")?;
+
+    let table = run_until_signal(measure(nodes, is_selected)).await?;
     table.print();
-    table.print_doc_rows(NODES, &BUDGETS);
+    table.print_doc_rows(nodes, &BUDGETS);
     let chart = Path::new(env!("CARGO_TARGET_TMPDIR")).join("spread.svg");
     std::fs::write(&chart, table.draw())?;
     println!("\nChart: {}", chart.display());
     Ok(())
 }
 
-async fn measure(is_selected: impl Fn(&str) -> bool) -> Result<Table> {
+async fn measure(nodes: usize, is_selected: impl Fn(&str) -> bool) -> Result<Table> {
     let env_path = |variable| std::env::var_os(variable).map(PathBuf::from);
     let ours = ("this version".to_owned(), common::under_test());
     let baseline = env_path("CAIRN_RIVAL").map(|binary| (name_of(&binary), binary));
@@ -110,15 +119,15 @@ async fn measure(is_selected: impl Fn(&str) -> bool) -> Result<Table> {
     let mut contenders = Vec::new();
     for (column, (name, binary)) in cairns.iter().enumerate() {
         let (machine, messages, releases) =
-            agents::start(binary, NODES).await.with_context(|| name.clone())?;
+            agents::start(binary, nodes).await.with_context(|| name.clone())?;
         let (releases, idle) = (Some(releases), Cost::default());
         contenders.push(Contender { column, machine, messages, releases, idle });
     }
     compare(contenders, &is_selected, &mut table).await?;
     for (column, (name, program)) in (cairns.len()..).zip(others) {
         let started = match name.as_str() {
-            "serf" => serf::start(&program, NODES).await,
-            _ => programs::start(&program, NODES).await,
+            "serf" => serf::start(&program, nodes).await,
+            _ => programs::start(&program, nodes).await,
         };
         let (machine, messages) = started.context(name)?;
         let alone = Contender { column, machine, messages, releases: None, idle: Cost::default() };
@@ -137,7 +146,7 @@ async fn compare(
     let is_cairn = contenders.iter().all(|fleet| fleet.releases.is_some());
     tokio::time::sleep(if is_cairn { SETTLE } else { IDLE }).await;
     let length = match PARTS.map(&is_selected) {
-        [true, false, false] => IDLE_LONG,
+        [true, false, false, false] => IDLE_LONG,
         [true, ..] => IDLE,
         _ => IDLE_SHORT,
     };
@@ -151,6 +160,9 @@ async fn compare(
     }
     if is_selected("weight") && is_cairn {
         measure_weights(&mut contenders, started, table).await?;
+    }
+    if is_selected("loss") && is_cairn {
+        measure_losses(&mut contenders, table).await?;
     }
     Ok(())
 }
@@ -281,7 +293,7 @@ async fn measure_weights(
                 times[index][number].push(match step {
                     Step::Publish => releases.publish(round).await?,
                     Step::RollOut => releases.roll_out(&version).await?,
-                    Step::RollBack => releases.roll_back().await?,
+                    Step::RollBack => releases.roll_back(&[]).await?,
                 });
                 leads[index][number].push(releases.lead_cpu);
                 tokio::time::sleep(COOLDOWN).await;
@@ -319,6 +331,35 @@ async fn measure_nested_weights(contenders: &mut [Contender], table: &mut Table)
     }
     for (fleet, times) in contenders.iter().zip(&mut times) {
         put_times(fleet.column, "one weight under a pity, until the command exits", times, table);
+    }
+    Ok(())
+}
+
+/// Alternates between rollbacks without a loss and after the loss of a random tenth, which spares the operator's node.
+async fn measure_losses(contenders: &mut [Contender], table: &mut Table) -> Result<()> {
+    const LABELS: [&str; 2] = ["rollback without a loss", "rollback after a tenth is lost"];
+    let mut rng = StdRng::seed_from_u64(1);
+    let mut times = vec![[Vec::new(), Vec::new()]; contenders.len()];
+    for round in 0..LOSS_ROUNDS * LABELS.len() {
+        // A version that was rolled back is quarantined, so the numbers continue those of `weight`.
+        let (number, case) = (WEIGHT_ROUNDS + 1 + round, round % LABELS.len());
+        for (fleet, times) in contenders.iter_mut().zip(&mut times) {
+            let Some(releases) = &mut fleet.releases else { continue };
+            releases.publish(number).await?;
+            releases.roll_out(&Releases::version(number)).await?;
+            tokio::time::sleep(COOLDOWN).await;
+            let nodes = fleet.machine.node_count();
+            let lost = (1..nodes).sample(&mut rng, case * nodes / 10);
+            times[case].push(releases.roll_back(&lost).await?);
+            tokio::time::sleep(COOLDOWN).await;
+        }
+    }
+    for (fleet, times) in contenders.iter().zip(&mut times) {
+        for (label, times) in LABELS.into_iter().zip(times) {
+            put_times(fleet.column, label, times, table);
+            let slowest = times.iter().max().map_or(0.0, Duration::as_secs_f64);
+            table.put(fleet.column, &format!("{label}, slowest"), "ms", slowest * 1e3);
+        }
     }
     Ok(())
 }
