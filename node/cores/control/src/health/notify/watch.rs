@@ -1,4 +1,4 @@
-//! Turns the fleet's findings into one message when a cause begins, and one when it ends.
+//! Turns the fleet's findings into one message when a cause begins or becomes more severe, and one when it ends.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,10 @@ impl Watch {
         let cause = |one: &Finding| (one.code.clone(), one.channel.clone().unwrap_or_default());
         let current: BTreeMap<Cause, _> =
             by_cause(&wanted).into_iter().map(|group| (cause(group[0]), group)).collect();
-        let begun = current.keys().filter(|cause| !outbox.announced.contains_key(*cause));
+        let begun = current.iter().filter_map(|(cause, group)| {
+            let is_new = outbox.announced.get(cause).is_none_or(|known| group[0].severity < *known);
+            is_new.then_some(cause)
+        });
         let ended = outbox.announced.keys().filter(|cause| !current.contains_key(*cause));
         let since = |cause: &Cause| (cause.clone(), self.0.get(cause).copied().unwrap_or(now));
         self.0 = begun.chain(ended).map(since).collect();
@@ -84,6 +87,17 @@ mod tests {
             watch.observe(outbox, (findings, Severity::GameWarning), Time::from_millis(*ms), *ms);
         }
         outbox.queue.iter().map(|message| message.event).collect()
+    }
+
+    #[test]
+    fn a_warning_that_becomes_a_problem_is_announced_again() {
+        let gone = |is_lost| [Finding::new(Code::GameGone, "a", "start it").confirmed_if(is_lost)];
+        let state = &mut Default::default();
+        for is_lost in [false, true, false, true] {
+            run(state, &gone(is_lost), 60);
+        }
+        let [warning, problem] = [Severity::GameWarning, Severity::Problem].map(Event::Finding);
+        assert_eq!(run(state, &[], 60), [warning, problem, Event::Resolved(Severity::Problem)]);
     }
 
     #[test]
