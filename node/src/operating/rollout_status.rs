@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
-use cairn_control::command::Goal;
+use cairn_control::command::{Goal, guard};
 use cairn_types::channels::{
     Channel, History, NO_MATCH_PLAYED, Node, Progress, Step as Generation, StepState, lacks_matches,
 };
@@ -42,7 +42,7 @@ pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     if args.watch {
         let goal = latest_goal(&client, &name).await?;
-        return follow(&client, &goal, args.node.timeout, format).await;
+        return follow(&client, &goal, Follower::Watch, args.node.timeout, format).await;
     }
     let progress = fetch(&client, &name).await?;
     match format {
@@ -130,10 +130,20 @@ struct Completed {
     no_match_played: bool,
 }
 
+/// The command that follows a rollout.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Follower {
+    /// `--watch`, which outlasts a pause.
+    Watch,
+    /// A release without steps that found its version in a rollout. It fails at a pause, and prints one JSON document.
+    Repetition,
+}
+
 /// Follows the rollout of `goal` until all nodes serve its version, and prints each change of its state.
 pub(super) async fn follow(
     client: &Client,
     goal: &Goal,
+    follower: Follower,
     timeout: Duration,
     format: Format,
 ) -> Result<Exit, Failure> {
@@ -172,6 +182,9 @@ pub(super) async fn follow(
             }
             return Ok(Exit::Ok);
         }
+        if follower == Follower::Repetition {
+            guard::check_advancing(&current)?;
+        }
         if let Some(rollout) =
             progress.rollout.as_ref().filter(|_| progress.generation >= goal.generation)
         {
@@ -183,8 +196,8 @@ pub(super) async fn follow(
             let state: String = line.split("; ").filter(|part| !is_count(part)).collect();
             if state != last {
                 match format {
-                    Format::Json => output::json(&progress)?,
-                    Format::Table => output::note(&line),
+                    Format::Json if follower == Follower::Watch => output::json(&progress)?,
+                    _ => output::note(&line),
                 }
                 last = state;
             }
