@@ -201,8 +201,9 @@ pub fn covers(patterns: &[String], channel: &str) -> bool {
 impl Directive {
     /// Checks that this directive's signer may write it after `older`. Operators are unrestricted.
     pub fn check_follows(&self, older: &Directive) -> Result<(), String> {
-        let is_reapplied = self.freeze && self.plan.is_some();
-        if self.delegation.is_none() && !is_reapplied {
+        // The plan of a reapplied break-glass rollback does not determine its earlier versions.
+        let may_be_reapplied = self.freeze && self.plan.is_some();
+        if self.delegation.is_none() && !may_be_reapplied {
             return Ok(());
         }
         let was_live = |version: &BundleRef| {

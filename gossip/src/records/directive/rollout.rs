@@ -324,7 +324,6 @@ impl Directive {
             format: if is_extended { EXTENDED_FORMAT } else { DIRECTIVE_FORMAT },
             generation: self.generation + 1,
             rollout: None,
-            freeze: false,
             previous: Some(signed.digest()),
             break_glass: false,
             writer: CONTROLLER.to_owned(),
@@ -393,10 +392,10 @@ impl Directive {
         let Some(planned) = plan.rollout.as_ref().filter(|_| plan.plan.is_none()) else {
             return Err("it continues a directive that is not a staged rollout plan".to_owned());
         };
-        if plan.freeze {
+        if plan.freeze && self.target != planned.baseline {
             return Err("the channel is frozen".to_owned());
         }
-        if self.channel != plan.channel || self.freeze || self.break_glass {
+        if self.channel != plan.channel || self.freeze != plan.freeze || self.break_glass {
             return Err("it changes more than the step".to_owned());
         }
         let transitions = self.generation.saturating_sub(plan.generation);
@@ -675,12 +674,26 @@ mod tests {
         paused.rollout.as_mut().unwrap().paused = true;
         assert!(successor(&paused, RolloutAction::Advance).check_plan(&paused).is_err());
         assert_eq!(successor(&paused, RolloutAction::RollBack).check_plan(&paused), Ok(()));
-        let mut frozen = plan.clone();
-        frozen.freeze = true;
-        for action in [RolloutAction::Advance, RolloutAction::RollBack] {
-            assert!(successor(&frozen, action).check_plan(&frozen).is_err());
-        }
         assert!(next.check_plan(&next).is_err(), "a leader's directive is not a plan");
+    }
+
+    #[test]
+    fn leader_can_only_roll_back_a_frozen_channel_and_keeps_the_freeze() {
+        use RolloutAction::{Advance, RollBack, Widen, Withdraw};
+        for step in 0..3 {
+            let mut frozen = Directive { freeze: true, ..plan() };
+            frozen.rollout.as_mut().unwrap().step = step;
+            for (action, is_valid) in
+                [(Advance, false), (Widen(1), false), (RollBack, true), (Withdraw, true)]
+            {
+                let next = successor(&frozen, action);
+                let checked = next.check_plan(&frozen).and(next.check_follows(&frozen));
+                assert_eq!((next.freeze, checked.is_ok()), (true, is_valid), "{step} {action:?}");
+                assert!(Directive { freeze: false, ..next }.check_plan(&frozen).is_err());
+            }
+        }
+        let freezing = Directive { freeze: true, ..successor(&plan(), RollBack) };
+        assert!(freezing.check_plan(&plan()).is_err());
     }
 
     #[test]

@@ -22,7 +22,10 @@ async fn complete_reference_rollout(cluster: &Cluster) -> Result<()> {
 /// Starts a rollout of 2.0.0 whose first step has one node. The leader has no games, so agent 1 or
 /// 2 is the canary. Returns the cluster, the canary and the other of the two.
 async fn start_single_canary() -> Result<(Cluster, usize, usize)> {
-    let mut cluster = Cluster::embedded().await?;
+    start_single_canary_in(Cluster::embedded().await?).await
+}
+
+async fn start_single_canary_in(mut cluster: Cluster) -> Result<(Cluster, usize, usize)> {
     for settings in [&[NO_GAMES][..], &[], &[]] {
         cluster.add_agent(&[PROD, REFERENCE], settings).await?;
     }
@@ -114,9 +117,10 @@ async fn canary_survives_graceful_restarts_and_one_crash_but_not_a_second() -> R
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Result<()> {
     let _slot = slot::take();
-    let (mut cluster, canary, _) = start_single_canary().await?;
-    let cli = cluster.cli(0)?.channel(PROD);
-    cli.ok("rollout freeze --reason test").await?;
+    let cluster = Cluster::embedded().await?;
+    let (installed, removed) = (cluster.path("keys/controller.key"), cluster.path("removed.key"));
+    std::fs::rename(&installed, &removed)?;
+    let (mut cluster, canary, _) = start_single_canary_in(cluster).await?;
     cluster.agents[canary].kill().await?;
     cluster.await_membership().await?;
     cluster.start(canary).await?;
@@ -124,8 +128,7 @@ async fn crash_counts_if_the_canary_is_back_before_the_leader_can_act() -> Resul
     let node = find(&progress["nodes"], "name", cluster.agents[canary].name())?;
     ensure!(node["reason"] == "it went down and restarted (node.down)", "{progress}");
 
-    // The exit code is racy: the rollback may complete while the command still waits for the nodes.
-    let _unfreeze = cli.spawn("rollout unfreeze --reason test")?;
+    std::fs::rename(&removed, &installed)?;
     cluster.await_live(PROD, "1.0.0").await
 }
 

@@ -83,7 +83,7 @@ async fn breach_rolls_back_and_is_announced_although_the_leader_is_killed() -> R
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn command_holds_passes_and_its_breach_outlives_the_leader() -> Result<()> {
+async fn command_holds_passes_and_its_breach_rolls_back_a_frozen_channel() -> Result<()> {
     let _slot = slot::take();
     let mut cluster = Cluster::embedded().await?;
     let gold = format!(
@@ -112,12 +112,11 @@ async fn command_holds_passes_and_its_breach_outlives_the_leader() -> Result<()>
     await_status(&cluster, 0, &["gate slow: it is being measured"]).await?;
     cli.ok("rollout freeze --reason test").await?;
     replace(&cluster, "gold", "0.5")?;
-    await_status(&cluster, 0, &["gate gold is breached: 0.5 is below the minimum of 1"]).await?;
-    replace(&cluster, "gold", "1")?;
-    cluster.stop(0).await?;
-    cluster.start(0).await?;
-    cluster.cli(0)?.ok("rollout unfreeze --reason test").await?;
     cluster.await_live(PROD, "2.0.0").await?;
+    let history = cli.ok("history").await?;
+    ensure!(history.contains("gate gold is breached: 0.5 is below the minimum of 1"), "{history}");
+    replace(&cluster, "gold", "1")?;
+    cli.ok("rollout unfreeze --reason test").await?;
 
     cluster.cli(0)?.ok(&rollout("4.0.0 --gate slow")).await?;
     replace(&cluster, "cairn.toml", &gold)?;

@@ -5,6 +5,7 @@
 mod cluster;
 mod disks;
 mod events;
+mod freeze;
 mod load;
 mod release;
 mod replacement;

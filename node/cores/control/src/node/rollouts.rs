@@ -192,6 +192,7 @@ impl Control {
                 _ => Duration::ZERO,
             },
             since_start: self.startup.waited(now),
+            is_discovering: self.is_discovering(now),
             now,
         };
         self.rollouts.observe(core.replica(), &view);

@@ -13,6 +13,7 @@
 //! | `replacement` | which nodes replace canaries that have left |
 //! | `verdict` | pass, hold, withdraw or quarantine, and the rule that the most severe counts |
 //! | `gates` | one file for each question about the facts. They change nothing |
+//! | `freeze` | whether every member accepts a rollback of a frozen channel |
 //! | `state` | one observation: it updates the facts, and then asks the gates |
 //! | `tracker` | the progress of every rollout, from its one verdict |
 //! | `leader` | the directive that carries out that verdict |
@@ -21,6 +22,7 @@
 //! observed, for failures that occur while there is no leader.
 
 mod facts;
+mod freeze;
 mod gates;
 mod leader;
 mod own_requests;

@@ -17,6 +17,7 @@ use super::facts::participant::{Health, is_mostly_deferred};
 use super::facts::roster::Roster;
 use super::facts::view::View;
 use super::facts::{Inputs, StepFacts};
+use super::freeze;
 use super::gates::{self, canaries, servers, uptime, withdrawal};
 use super::replacement::Vacancies;
 use super::verdict::{Verdict, Wait};
@@ -30,6 +31,8 @@ pub(super) struct RolloutState {
     pub(super) step: StepClock,
     /// The combined verdict of the gates.
     pub(super) verdict: Verdict,
+    /// Whether the step has failed on a frozen channel that the leader [cannot roll back](freeze).
+    pub(super) is_rollback_blocked: bool,
     /// Whether the step has all the evidence that precedes its confirmation.
     pub(super) is_ready: bool,
     /// The step's evaluations up to the plan's minimum, if it has one.
@@ -51,6 +54,7 @@ impl RolloutState {
             roster,
             step: StepClock::new(0, now),
             verdict: Verdict::hold(Wait::Health, ""),
+            is_rollback_blocked: false,
             is_ready: false,
             evaluations: None,
             challenge: None,
@@ -95,6 +99,16 @@ impl RolloutState {
         self.verdict = gates::verdict(&self.facts(inputs));
         let is_by_loss = self.verdict.fails() && withdrawal::has_losses(&self.facts(inputs));
         self.roster.evidence.record_withdrawal(self.roster.first_generation, is_by_loss);
+
+        self.is_rollback_blocked = false;
+        if directive.freeze
+            && self.verdict.fails()
+            && let Some(obstacle) = freeze::obstacle(view.fleet, view.own, view.is_discovering)
+        {
+            self.is_rollback_blocked = true;
+            self.verdict.reason +=
+                &format!("; the channel is frozen, so it is not rolled back {obstacle}");
+        }
     }
 
     fn facts<'a>(&'a self, inputs: Inputs<'a>) -> StepFacts<'a> {

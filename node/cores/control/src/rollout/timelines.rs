@@ -115,6 +115,7 @@ fn attempt(
             scan_period: Duration::ZERO,
             confirmation_delay: Duration::ZERO,
             since_start: Duration::MAX,
+            is_discovering: false,
             now: Time::from_millis(second as u64 * 1_000),
         };
         state.observe(&directive, &rollout, stored.take(), &view);

@@ -207,7 +207,8 @@ impl Rollouts {
     ) -> Option<(RolloutAction, String)> {
         let tracked = self.running.get(&directive.channel)?;
         match tracked.verdict.action() {
-            _ if directive.freeze => None,
+            _ if tracked.is_rollback_blocked => None,
+            _ if directive.freeze && !tracked.verdict.fails() => None,
             Some(action) => Some((action, tracked.verdict.reason.clone())),
             _ if !may_widen => None,
             _ => Some((
@@ -226,7 +227,7 @@ impl Rollouts {
             Outcome::Hold(Wait::Health) => StepState::Blocked,
             Outcome::Fail(_) => StepState::Failed,
         };
-        let may_fail = !directive.freeze
+        let may_fail = !tracked.is_rollback_blocked
             && tracked.roster.silence.silent().next().is_some()
             && !tracked.step.is_stalled(rollout, SILENCE_MARGIN);
         Some(Progress {
@@ -245,7 +246,7 @@ impl Rollouts {
     pub(crate) fn stall_reason(&self, directive: &Directive) -> Option<String> {
         let (tracked, rollout) =
             (self.running.get(&directive.channel)?, directive.rollout.as_ref()?);
-        if directive.freeze && tracked.verdict.fails() {
+        if tracked.is_rollback_blocked {
             let version = &directive.target.version;
             return Some(format!(
                 "the rollout of {version} has failed: {}",

@@ -31,6 +31,8 @@ pub(crate) struct View<'a> {
     pub(crate) confirmation_delay: Duration,
     /// The time since this node began to look for its fleet.
     pub(crate) since_start: Duration,
+    /// Whether this node may not know all members yet.
+    pub(crate) is_discovering: bool,
     pub(crate) now: Time,
 }
 

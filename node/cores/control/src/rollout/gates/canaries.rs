@@ -54,7 +54,7 @@ pub(super) fn verdict(facts: &StepFacts<'_>) -> Verdict {
 pub(crate) fn health(roster: &Roster, rollout: &Rollout, is_frozen: bool) -> (Health, String) {
     match roster.evidence.failures.get(&BREACH) {
         Some(Failure { name, cause }) => {
-            failing(format!("gate {name} is breached: {cause}"), is_frozen)
+            (Health::Failing, format!("gate {name} is breached: {cause}"))
         }
         None => assess(rollout, is_frozen, &roster.nodes),
     }
@@ -71,12 +71,6 @@ fn fails_by_absence(rollout: &Rollout, nodes: &[Participant]) -> bool {
     let harmed = nodes.iter().filter(|node| node.stage.is_harmed()).count();
     let failed = failed_count(nodes);
     (harmed..failed).contains(&rollout.failing_allowed(canaries_count(nodes) + failed))
-}
-
-/// Returns the assessment of a step that has failed.
-fn failing(reason: String, is_frozen: bool) -> (Health, String) {
-    let frozen = if is_frozen { "; the channel is frozen, so it is not rolled back" } else { "" };
-    (Health::Failing, reason + frozen)
 }
 
 /// Returns the health of the current step, and an explanation.
@@ -96,9 +90,9 @@ pub(crate) fn assess(
     if failures.len() > rollout.failing_allowed(included) {
         let harm = nodes.iter().find(|node| node.stage.is_harmed()).and_then(failure);
         let first = harm.as_ref().or(failures.first()).map_or("", String::as_str);
-        return failing(
+        return (
+            Health::Failing,
             format!("{} of {included} nodes failed, {first}", failures.len()),
-            is_frozen,
         );
     }
     let stopped = match (is_frozen, rollout.paused) {

@@ -338,6 +338,7 @@ mod tests {
                 scan_period: Duration::ZERO,
                 confirmation_delay: Duration::ZERO,
                 since_start: Duration::from_secs(second - 100),
+                is_discovering: false,
                 now: Time::from_millis(second * 1_000),
             };
             if second == lost_s {
