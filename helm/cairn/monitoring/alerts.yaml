@@ -103,7 +103,7 @@ groups:
       # A finding also covers hosts that Prometheus does not scrape.
       - alert: CairnClockOffset
         expr: |
-          max by (job, fleet) (
+          max by (job, fleet, code) (
             (cairn_findings{code="clock_offset"} > 0)
             * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
           )
@@ -280,12 +280,13 @@ groups:
     rules:
       # A problem is omitted only while an alert above reports it for the same fleet, because those alerts test other
       # metrics. The listed codes wait five more minutes, so that a restart can end and that alert can fire first.
-      # The two alerts that wait ten minutes also count while they are pending. CairnWarnings reports `member_down`.
+      # The two alerts that wait ten minutes also count while they are pending. Problems that usually affect one host
+      # page nobody: CairnGameWarnings, CairnClockOffset and CairnWarnings report them.
       - alert: CairnProblems
         expr: |
           max by (job, fleet, code) (
             (
-              cairn_findings{severity="problem", code!="member_down"} > 0
+              cairn_findings{severity="problem", code!~"member_down|agent_stopped|clock_offset|crash_rate|game_(gone|hung|signal|stuck|cannot_load)"} > 0
               unless (
                 cairn_findings{code=~"coordinator_.*|rollout_stalled|no_controller_key|revoked_record|generation_ahead|certificate_expiring|content_missing|foreign_fleet|two_coordinators|not_durable|seed_unreachable|member_lagging|version_rejected|disk_full|dead_letters"}
                 unless (min_over_time(cairn_findings{severity="problem"}[5m]) > 0 and cairn_findings{severity="problem"} offset 5m > 0)
@@ -318,13 +319,13 @@ groups:
       - alert: CairnGameWarnings
         expr: |
           max by (job, fleet, code) (
-            (cairn_findings{severity="game_warning"} > 0)
+            (sum without (severity) (cairn_findings{code=~"crash_rate|game_(gone|hung|signal|stuck|cannot_load)"}) > 0)
             * on (job, instance) group_left (fleet) topk by (job, instance) (1, cairn_node_info)
           )
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: 'Cairn has {{ $value }} warning(s) about games, of the kind {{ $labels.code }}.'
+          summary: 'Cairn has {{ $value }} finding(s) about games, of the kind {{ $labels.code }}.'
           description: >-
             {{ with printf `topk(5, 2 * count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}) > scalar(max(count by (host) (cairn_finding_host_info{code=%[1]q} and on (job, instance) cairn_node_info{job=%[2]q,fleet=%[3]q}))))` $labels.code $labels.job $labels.fleet | query }}On {{ range $at, $one := sortByLabel "host" . }}{{ if $at }}, {{ end }}{{ $one.Labels.host }}{{ end }}{{ if gt $value 5.0 }} and others{{ end }}. {{ end -}}
             `cairn status` gives the next step, `cairn history --timeline` what preceded it, and
@@ -337,6 +338,7 @@ groups:
           max by (job, fleet, code) (
             (
               max_over_time(cairn_findings{severity="warning", code!~"no_leader|clock_offset|reload_pending|games_pinned"}[90s]) > 0
+              or cairn_findings{code="agent_stopped"} > 0
               or (cairn_findings{code="member_down"} > 0 unless on (job) up == 0)
               or (
                 cairn_findings{code="member_down"} > 0 and cairn_findings{code="member_down"} offset 2m > 0

@@ -38,7 +38,7 @@ pub struct Args {
     /// Exit with 3 if this agent sees any problem in the fleet
     #[arg(long)]
     check: bool,
-    /// With --check, also exit with 3 for games that are gone, hung or stuck, or signal a failure
+    /// With --check, also exit with 3 for any game that is gone or has a stopped agent, as after a scale-in
     #[arg(long, requires = "check")]
     strict: bool,
     /// List every member and game. Without it, a terminal shows a summary of more than 20 members

@@ -47,7 +47,7 @@ async fn a_wrong_clock_is_a_warning_about_that_host_until_it_is_repaired() -> Re
             .await?;
         let gauge = cluster.metric(2, "cairn_clock_offset_seconds ").await?;
         ensure!((gauge - seconds).abs() < 10.0, "{gauge}");
-        cluster.cli(0)?.ok("status --check --strict").await?;
+        cluster.cli(0)?.exits(exit::FINDINGS, "status --check").await?;
         set("+0")?;
         await_findings(&cluster, &[]).await?;
     }

@@ -13,9 +13,8 @@ const NODES_MAX: usize = 50;
 #[must_use]
 pub fn group(status: &Status) -> (Vec<Problem>, Vec<Problem>) {
     let all = by_cause(&status.findings).into_iter().map(|group| problem(&group));
-    // With these warnings, players may have a bad version.
-    let urgent = [Code::CanaryFailing, Code::AgentStopped].map(Code::name);
-    all.partition(|one| one.severity != Severity::Warning || urgent.contains(&one.code.as_str()))
+    // A failing canary is only a warning, but its players may have a bad version.
+    all.partition(|one| one.severity != Severity::Warning || one.code == Code::CanaryFailing.name())
 }
 
 fn problem(group: &[&Finding]) -> Problem {

@@ -119,8 +119,7 @@ fn every_code_is_on_the_page_and_the_screen_and_only_a_warning_is_healthy() {
         );
         assert!(page.contains(&finding.message) && screen.contains(&finding.message), "{screen}");
         assert!(page.contains(&finding.next_step[1..]), "{finding:?}");
-        let is_harmless = finding.severity == Severity::Warning
-            && !["canary_failing", "agent_stopped"].contains(&finding.code.as_str());
+        let is_harmless = finding.severity == Severity::Warning && finding.code != "canary_failing";
         assert_eq!(view.headline.health == Health::Healthy, is_harmless);
     }
 }

@@ -179,6 +179,7 @@ fn status_report_with_game_health() {
         problem: Some("crash loop".into()),
         warning: Some("hung".into()),
         codes: TroubleCodes::default(),
+        has_lost_program: false,
     }];
     let part = |state| Participation {
         measured: Measurements {
@@ -350,6 +351,11 @@ fn report_with_codes_of_troubles() {
     let troubles = decoded.games.iter().flat_map(GameHealth::troubles);
     assert_eq!(Vec::from_iter(troubles.map(|(kind, _)| kind)), kinds.concat());
     assert_eq!(decoded, report);
+
+    let mut report = report;
+    report.games[2].has_lost_program = true;
+    let bytes = golden("report-lost-program.bin", &report.clone().encode(false));
+    assert_eq!(Report::decode(&bytes), Some(report));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub enum Severity {
     /// Fails the check.
     Problem,
-    /// Fails the check only with `--strict`.
+    /// Fails the check only with `--strict`, because a scale-in looks the same.
     GameWarning,
     /// Never fails the check. Also stands for a value from a newer agent.
     #[serde(other)]
@@ -42,6 +42,7 @@ macro_rules! codes {
                 match self { $($(Code::$variant => $name,)*)* }
             }
 
+            /// Returns the severity of its findings, unless they are [confirmed](Finding::confirmed_if).
             pub fn severity(self) -> Severity {
                 match self { $($(Code::$variant)|* => Severity::$severity,)* }
             }
@@ -79,21 +80,21 @@ codes! {
         CrashLoop = "crash_loop",
         ProbeFailing = "probe_failing",
         Drift = "drift",
-    }
-    GameWarning {
         CrashRate = "crash_rate",
-        GameGone = "game_gone",
         GameHung = "game_hung",
         GameSignal = "game_signal",
         GameStuck = "game_stuck",
         GameCannotLoad = "game_cannot_load",
+        ClockOffset = "clock_offset",
+    }
+    GameWarning {
+        GameGone = "game_gone",
+        AgentStopped = "agent_stopped",
     }
     Warning {
         CanaryFailing = "canary_failing",
-        AgentStopped = "agent_stopped",
         Diverged = "diverged",
         Overloaded = "overloaded",
-        ClockOffset = "clock_offset",
         CertificateRenewal = "certificate_renewal",
         NoLeader = "no_leader",
         AwaitsMembers = "awaits_members",
@@ -119,6 +120,14 @@ codes! {
         SecretsDiffer = "secrets_differ",
         SettingsDiffer = "settings_differ",
         ControllerLockedOut = "controller_locked_out",
+    }
+}
+
+impl Code {
+    /// Returns every severity that its findings can have.
+    pub fn severities(self) -> impl Iterator<Item = Severity> {
+        let confirmed = (self.severity() == Severity::GameWarning).then_some(Severity::Problem);
+        confirmed.into_iter().chain([self.severity()])
     }
 }
 
@@ -168,6 +177,13 @@ impl Finding {
     #[must_use]
     pub fn on_channel(self, channel: &str) -> Finding {
         Finding { channel: Some(channel.to_owned()), ..self }
+    }
+
+    /// Makes a game warning a problem if the facts show that players are affected.
+    #[must_use]
+    pub fn confirmed_if(self, is_confirmed: bool) -> Finding {
+        debug_assert_eq!(self.severity, Severity::GameWarning, "{}", self.code);
+        if is_confirmed { Finding { severity: Severity::Problem, ..self } } else { self }
     }
 
     /// Returns the code, unless it is unknown to this release.

@@ -72,7 +72,17 @@ fn check_name(finding: &Finding) -> &'static str {
     match finding.known_code() {
         Some(Code::VersionRejected | Code::MemberLagging) => "channels",
         Some(Code::Drift) => "files",
-        Some(Code::CrashLoop | Code::ProbeFailing) => "games",
+        Some(
+            Code::CrashLoop
+            | Code::ProbeFailing
+            | Code::CrashRate
+            | Code::GameGone
+            | Code::GameHung
+            | Code::GameSignal
+            | Code::GameStuck
+            | Code::GameCannotLoad,
+        ) => "games",
+        Some(Code::ClockOffset) => "clock",
         Some(Code::EventLog | Code::DeadLetters | Code::CursorsHeld) => "log",
         Some(Code::TwoCoordinators) => "leader",
         Some(Code::NotDurable | Code::RecordSkipped) => "durable",

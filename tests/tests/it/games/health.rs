@@ -1,4 +1,4 @@
-//! The gates on games that crash, hang and exit, and their persistence across agent restarts.
+//! The gates on games that crash, hang and exit.
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
@@ -39,27 +39,25 @@ pub(super) async fn crash_until(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn crash_loop_fails_canary_despite_freeze_and_agent_restarts() -> Result<()> {
+async fn a_crash_loop_rolls_back_a_frozen_channel_which_stays_frozen() -> Result<()> {
     let _slot = slot::take();
-    let mut cluster = cluster_with_baseline(&[&[]]).await?;
-    publish(&cluster, "2.0.0", &[]).await?;
-    cluster.start_canary(1, "2.0.0").await?;
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    for (version, level) in [("2.0.0", ">= 11"), ("3.0.0", ">= 12"), ("4.0.0", ">= 13")] {
+        publish(&cluster, version, &[(">= 10", level)]).await?;
+    }
+    cluster.release(PROD, "2.0.0").await?;
+    cluster.start_canary(1, "3.0.0").await?;
     let cli = cluster.cli(0)?;
     cli.ok("rollout freeze --reason test").await?;
-    crash_until(&cluster, async || {
-        assert_contains(&cli.run("rollout status").await?.stdout, &["node-1", "gate.crashed"])
-    })
-    .await?;
-    let check = cli.run("status --check").await?.try_exits(exit::FINDINGS)?;
-    assert_contains(&(check.stdout + &check.stderr), &["has failed", "gate.crashed"])?;
-    cli.exits(exit::ROLLED_BACK, &format!("{STAGED} --bake 10m")).await?;
+    crash_until(&cluster, async || cluster.assert_serves(1, PROD, "2.0.0").await).await?;
+    cluster.await_live(PROD, "2.0.0").await?;
+    assert_contains(&cli.ok("history").await?, &["node-1", "gate.crashed"])?;
 
-    cluster.stop(1).await?;
-    cluster.stop(0).await?;
-    cluster.start_all().await?;
-    cluster.cli(0)?.ok("rollout unfreeze --reason test").await?;
-    cluster.await_live(PROD, "1.0.0").await?;
-    assert_contains(&cluster.cli(0)?.ok("history").await?, &["node-1", "gate.crashed"])
+    cli.exits(exit::CONFLICT, "rollback --reason test").await?;
+    let release = "rollout 4.0.0 --reason test";
+    assert_contains(&cli.stderr(exit::CONFLICT, release).await?, &["is frozen"])?;
+    cli.ok("rollout unfreeze --reason test").await?;
+    cli.ok(release).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -89,11 +87,11 @@ async fn stalled_game_blocks_step_until_marked_idle() -> Result<()> {
     cli.ok(&format!("{STAGED} --bake 2s")).await?;
     await_progress(&cluster, &["node-1", "stopped making progress"]).await?;
     cluster.assert_serves(0, PROD, "1.0.0").await?;
-    cli.ok("status --check").await?;
-    cli.exits(exit::FINDINGS, "status --check --strict").await?;
+    assert_contains(&cli.exits(exit::FINDINGS, "status --check").await?, &["! node-1 on"])?;
 
     game.0.idle();
     cluster.await_live(PROD, "2.0.0").await?;
+    eventually(async || cli.ok("status --check").await.map(drop)).await?;
     assert_contains(&cli.ok("history").await?, &["no game was observed"])
 }
 
@@ -181,7 +179,6 @@ async fn pinned_match_holds_a_canary_obeys_kills_and_is_named_by_rollback() -> R
     // From here on, only the pin can hold the step.
     lobby.0.idle();
     await_progress(&cluster, &["node-1", "pinned"]).await?;
-    cli.ok("status --check").await?;
 
     cluster.cli(1)?.ok("kill loot --unchecked --reason test").await?;
     let old_match = std::cell::RefCell::new(old_match.0);
@@ -194,6 +191,7 @@ async fn pinned_match_holds_a_canary_obeys_kills_and_is_named_by_rollback() -> R
     })
     .await?;
     cluster.assert_serves(0, PROD, "1.0.0").await?;
+    eventually(async || cli.ok("status --check").await.map(drop)).await?;
 
     let _new_match = lobby.0.pinned()?;
     cluster.await_live(PROD, "2.0.0").await?;

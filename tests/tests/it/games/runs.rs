@@ -109,29 +109,25 @@ async fn crashes_between_clean_runs_fail_a_canary_and_are_a_finding_without_one(
     cluster.start_canary(1, "2.0.0").await?;
     crash_every_other().await?;
     await_progress(&cluster, &["match: canaries 1 of 2 crashed, baseline 0 of 20"]).await?;
-    // No run may end on the baseline by mistake.
-    cli.ok("rollout freeze --reason test").await?;
     eventually(async || {
-        crash_every_other().await?;
-        assert_contains(
-            &cli.run("rollout status").await?.stdout,
-            &["baseline 0 of 20 (gate.crashed)"],
-        )
+        // A crash after the rollback would count against the baseline.
+        if cluster.assert_serves(1, PROD, "2.0.0").await.is_ok() {
+            crash_every_other().await?;
+        }
+        cluster.assert_serves(1, PROD, "1.0.0").await
     })
     .await?;
-    cli.ok("rollout unfreeze --reason test").await?;
     cluster.await_live(PROD, "1.0.0").await?;
+    assert_contains(&cli.ok("history").await?, &["baseline 0 of 20 (gate.crashed)"])?;
 
     publish(&cluster, "3.0.0", &[]).await?;
     cluster.release(PROD, "3.0.0").await?;
     eventually(async || {
         crash_every_other().await?;
-        let check =
-            cluster.cli(1)?.run("status --check --strict").await?.try_exits(exit::FINDINGS)?;
+        let check = cluster.cli(1)?.run("status --check").await?.try_exits(exit::FINDINGS)?;
         assert_contains(&(check.stdout + &check.stderr), &["runs of match have crashed"])
     })
-    .await?;
-    cli.ok("status --check").await.map(drop)
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

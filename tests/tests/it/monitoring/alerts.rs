@@ -138,6 +138,9 @@ fn cases() -> Vec<Case> {
         ("a finding with an alert of its own", [down(AGENTS), vec![(&FLEET[..1], finding(Code::MemberDown), "2", LONG)]].concat(), &["AgentsDown"]),
         ("a host that is not scraped is down", vec![(FLEET, finding(Code::MemberDown), "1", LONG)], &["Warnings"]),
         ("a game is gone", vec![(FLEET, finding(Code::GameGone), "1", LONG)], &["GameWarnings"]),
+        ("a host's only game is gone", vec![(FLEET, r#"cairn_findings{code="game_gone",severity="problem"}"#, "1", LONG)], &["GameWarnings"]),
+        ("a game hangs", vec![listed(Code::GameHung)], &["GameWarnings"]),
+        ("an agent has stopped", vec![(FLEET, r#"cairn_findings{code="agent_stopped",severity="problem"}"#, "1", LONG)], &["Warnings"]),
         ("a wrong clock", vec![(FLEET, finding(Code::ClockOffset), "1", LONG)], &["ClockOffset"]),
         ("a clock that is corrected at boot", vec![(FLEET, finding(Code::ClockOffset), "1", 10..12)], &[]),
         ("a certificate for etcd", vec![listed(Code::CertificateRenewal)], &["Warnings"]),
@@ -228,28 +231,28 @@ fn one_alert_names_the_hosts_in_its_description() -> Result<()> {
         [
             format!(r#"cairn_node_info{{{node},name="{name}",fleet="f"}}"#),
             format!("cairn_disk_full{{{node}}}"),
-            format!(r#"cairn_findings{{{node},code="clock_offset",severity="warning"}}"#),
+            format!(r#"cairn_findings{{{node},code="clock_offset",severity="problem"}}"#),
             format!(r#"cairn_finding_host_info{{{node},code="clock_offset",host="pod-7"}}"#),
             format!(r#"cairn_finding_host_info{{{node},code="clock_offset",host="only-{name}"}}"#),
         ]
         .map(constant)
     });
-    let alert = |name, severity, summary, description| {
-        let labels = json!({"job": "cairn", "fleet": "f", "severity": severity});
+    let alert = |name, mut labels: Value, summary, description| {
+        (labels["job"], labels["fleet"]) = (json!("cairn"), json!("f"));
         let annotations = json!({"summary": summary, "description": description});
         json!({"eval_time": "9m", "alertname": name, "exp_alerts": [{"exp_labels": labels, "exp_annotations": annotations}]})
     };
     let alerts = [
         alert(
             "CairnDiskFull",
-            "critical",
+            json!({"severity": "critical"}),
             "2 Cairn agent(s) have a full disk.",
             "On a, b. They refuse events and new versions. `cairn status` names them. Free space on the volume of the \
              state directory, or lower `event_log`. The agents resume without a restart.",
         ),
         alert(
             "CairnClockOffset",
-            "warning",
+            json!({"severity": "warning", "code": "clock_offset"}),
             "The clocks of 1 Cairn host(s) are wrong by more than a minute.",
             "On pod-7. Timers and scheduled values begin at the wrong time there. `cairn status` gives each offset. \
              Repair the time synchronization; the agents need no restart.",

@@ -39,6 +39,7 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(20, &mut report.expiring_certificates);
     visitor.field(21, &mut report.holds_cursors);
     visitor.field(22, &mut report.omissions);
+    visitor.sparse_column(25, &mut report.games, |health| &mut health.has_lost_program);
 }
 
 pub(super) fn write(report: &mut Report) -> Vec<u8> {

@@ -38,6 +38,9 @@ pub struct GameHealth {
     /// Encoded separately.
     #[serde(skip)]
     pub codes: TroubleCodes,
+    /// Whether a program that is gone has no run left, and does not start on demand. Encoded separately.
+    #[serde(skip)]
+    pub has_lost_program: bool,
 }
 
 /// The kinds of the problem and the warning in a [`GameHealth`].

@@ -100,9 +100,13 @@ impl Collector for State {
         encode_gauges(
             &mut encoder,
             ("findings", "Findings about the fleet that this node lists."),
-            Code::ALL.iter().map(|code| {
-                let count = state.findings.iter().filter(|one| one.code == code.name()).count();
-                ([("code", code.name()), ("severity", code.severity().name())], count as u64)
+            Code::ALL.iter().flat_map(|code| {
+                let findings = &state.findings;
+                code.severities().map(move |severity| {
+                    let alike = findings.iter().filter(|one| one.code == code.name());
+                    let count = alike.filter(|one| one.severity == severity).count();
+                    ([("code", code.name()), ("severity", severity.name())], count as u64)
+                })
             }),
         )?;
         encode_gauges(
@@ -242,10 +246,14 @@ mod tests {
     fn every_code_is_exported() {
         let (state, mut registry) =
             (State::default(), prometheus_client::registry::Registry::default());
-        state.set(NodeState { findings: cairn_types::health::examples(), ..NodeState::default() });
+        let mut findings = cairn_types::health::examples();
+        findings.push(Finding::new(Code::GameGone, "gone", "start it").confirmed_if(true));
+        state.set(NodeState { findings, ..NodeState::default() });
         registry.register_collector(Box::new(state));
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        assert!(text.contains(r#"findings{code="game_gone",severity="problem"} 1"#));
+        assert!(text.contains(r#"findings{code="agent_stopped",severity="problem"} 0"#));
         for code in Code::ALL {
             let (name, severity) = (code.name(), code.severity().name());
             assert!(

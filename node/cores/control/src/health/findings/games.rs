@@ -12,11 +12,8 @@ use crate::report::Report;
 
 pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
     let of_node = |report: &Report| {
-        let troubles = troubles(report).map(|(channel, code, text, fix)| {
-            let message = format!("{} on {channel}: {text}", report.name);
-            let finding = Finding::new(code, message, fix).on_channel(channel);
-            explain(finding.on_node(&report.name), Some(report), inputs)
-        });
+        let troubles = troubles(report)
+            .map(|finding| explain(finding.on_node(&report.name), Some(report), inputs));
         let all =
             troubles.chain(loading(report)).chain(deviations(report)).chain(failed_gates(report));
         all.chain(unserved(report))
@@ -49,10 +46,13 @@ pub(super) fn findings(inputs: &Inputs<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// Returns the channel, code, description and fix of each trouble of a node's games.
-fn troubles(report: &Report) -> impl Iterator<Item = (&str, Code, String, &'static str)> {
-    let reported = report.games.iter().flat_map(|one| {
-        one.troubles().map(|(trouble, text)| {
+/// Returns a finding for each trouble of a node's games.
+fn troubles(report: &Report) -> impl Iterator<Item = Finding> {
+    let finding = move |channel: &str, code: Code, text: &str, fix: &str| {
+        Finding::new(code, format!("{} on {channel}: {text}", report.name), fix).on_channel(channel)
+    };
+    let reported = report.games.iter().flat_map(move |one| {
+        one.troubles().map(move |(trouble, text)| {
             let (code, fix) = match trouble {
                 Trouble::ProbeFailing => {
                     (Code::ProbeFailing, "read the server's log, and start it")
@@ -65,14 +65,15 @@ fn troubles(report: &Report) -> impl Iterator<Item = (&str, Code, String, &'stat
                     "start the game, or restart the agent if the game was stopped on purpose",
                 ),
             };
-            (one.channel.as_str(), code, text.to_owned(), fix)
+            let found = finding(&one.channel, code, text, fix);
+            if trouble == Trouble::Gone { found.confirmed_if(one.has_lost_program) } else { found }
         })
     });
-    let stuck = report.usage.iter().filter_map(|usage| {
+    let stuck = report.usage.iter().filter_map(move |usage| {
         let version = usage.games.iter().find_map(|games| games.stuck_on.as_ref())?;
         let fix = "check that the game calls `tick`, and that its SDK can read the live version";
         let text = format!("a game is stuck on version {version}");
-        Some((usage.channel.as_str(), Code::GameStuck, text, fix))
+        Some(finding(&usage.channel, Code::GameStuck, &text, fix))
     });
     reported.chain(stuck)
 }

@@ -555,18 +555,30 @@ impl Monitor {
             .or_else(|| programs(Trouble::CrashLoop, &|slot| slot.has_crashed_out(now)));
         let is_hung =
             |slot: &&Slot| slot.status == Status::Hung && slot.server.quiet_for >= SILENCE_TIMEOUT;
-        // A match needs no replacement while others run, or for a while if they start on demand. Two deploys
-        // make no server a match.
-        let is_between_matches = |gone: &Slot| {
-            let mut alike = slots().filter(|one| one.server.name == gone.server.name);
-            let routine = alike.clone().filter(|one| one.endings().is_routine(2));
-            routine.filter_map(Slot::match_length).max().is_some_and(|length| {
-                let is_supervised = alike.clone().any(Slot::is_supervised);
-                let pause = if is_supervised { RESTART_MAX } else { length * 4 };
-                alike.any(|one| one.server.is_running() || one.vacancy(now) < pause)
+        let alike =
+            |gone: &Slot| Vec::from_iter(slots().filter(|one| one.server.name == gone.server.name));
+        let is_running = |alike: &[&Slot]| alike.iter().any(|one| one.server.is_running());
+        let is_supervised = |alike: &[&Slot]| alike.iter().any(|one| one.is_supervised());
+        // Two deploys make no server a match.
+        let match_length = |alike: &[&Slot]| {
+            let routine = alike.iter().filter(|one| one.endings().is_routine(2));
+            routine.filter_map(|one| one.match_length()).max()
+        };
+        // A match needs no replacement while others run, or for a while if they start on demand.
+        let is_between_matches = |alike: &[&Slot]| {
+            match_length(alike).is_some_and(|length| {
+                let pause = if is_supervised(alike) { RESTART_MAX } else { length * 4 };
+                is_running(alike) || alike.iter().any(|one| one.vacancy(now) < pause)
             })
         };
-        let is_gone = |slot: &&Slot| slot.is_gone(now) && !is_between_matches(slot);
+        let is_gone = |slot: &&Slot| slot.is_gone(now) && !is_between_matches(&alike(slot));
+        // Matches that start on demand may only lack players.
+        let has_lost_program = slots().filter(is_gone).any(|gone| {
+            let alike = alike(gone);
+            let plays_matches =
+                Kind::of(&gone.server.name) == Kind::Match || match_length(&alike).is_some();
+            !is_running(&alike) && (!plays_matches || is_supervised(&alike))
+        });
         let warning = (self.signal.as_ref().map(|reason| detailed(Trouble::Signal, reason)))
             .or_else(|| programs(Trouble::Hung, &is_hung))
             .or_else(|| programs(Trouble::Gone, &is_gone));
@@ -579,6 +591,7 @@ impl Monitor {
             problem,
             warning,
             codes: TroubleCodes { problem: problem_code, warning: warning_code },
+            has_lost_program,
         })
     }
 

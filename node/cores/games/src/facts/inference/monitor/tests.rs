@@ -86,6 +86,10 @@ impl Node {
         health.troubles().map(|(trouble, _)| trouble).collect()
     }
 
+    fn has_lost_program(&self) -> bool {
+        self.monitor.report("h/p").is_some_and(|health| health.has_lost_program)
+    }
+
     fn has_problem(&self) -> bool {
         self.monitor.report("h/p").is_some_and(|health| health.problem.is_some())
     }
@@ -326,6 +330,44 @@ fn a_game_that_is_not_back_is_reported_until_it_is_or_for_a_day() {
 }
 
 #[test]
+fn a_program_is_lost_only_while_none_of_its_runs_is_left() {
+    use ServerState::{Closed, Ended, Up};
+    for (states, is_gone, is_lost) in [
+        ([Up, Up, Ended], true, false),
+        ([Up, Ended, Ended], true, true),
+        ([Up, Closed, Ended], true, true),
+        ([Ended, Up, Up], true, true),
+        ([Closed, Closed, Closed], false, false),
+    ] {
+        let mut node = Node::with(&["lobby", "world", "world"]);
+        (0..).zip(states).for_each(|(id, state)| node.end(id, state));
+        node.run(30);
+        assert!(!node.has_lost_program(), "a restart may take this long: {states:?}");
+        node.run(1);
+        let found = (node.troubles() == [Trouble::Gone], node.has_lost_program());
+        assert_eq!(found, (is_gone, is_lost), "{states:?}");
+        for name in ["lobby", "world"] {
+            node.start(name);
+        }
+        node.run(3);
+        assert!(!node.has_lost_program(), "{states:?}");
+    }
+}
+
+#[test]
+fn matches_that_start_on_demand_are_not_lost() {
+    for (name, runs) in [("game", 6), ("match:arena", 1)] {
+        let mut node = Node::with(&[]);
+        for _ in 0..runs {
+            node.run(10);
+            node.run_and_end(name, 20);
+        }
+        node.run(3_600);
+        assert_eq!((node.troubles(), node.has_lost_program()), (vec![Trouble::Gone], false));
+    }
+}
+
+#[test]
 fn a_pause_between_matches_and_a_script_are_no_findings() {
     for (runs, seconds) in [(6, 20), (1, 1)] {
         let mut node = Node::with(&[]);
@@ -347,7 +389,7 @@ fn matches_that_have_followed_each_other_at_once_are_gone_like_a_server() {
     node.run(29);
     assert_eq!(node.troubles(), []);
     node.run(1);
-    assert_eq!(node.troubles(), [Trouble::Gone]);
+    assert_eq!((node.troubles(), node.has_lost_program()), (vec![Trouble::Gone], true));
 }
 
 #[test]
