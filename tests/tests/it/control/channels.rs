@@ -1,9 +1,9 @@
-//! Listing the channels of a cluster, and deleting unused ones.
+//! Listing the channels of a cluster, naming one of several, and deleting unused ones.
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
 
-use super::fixture::{Cluster, PROD, eventually, exit, find, items};
+use super::fixture::{Cluster, PROD, Role, assert_contains, eventually, exit, find, items};
 
 const EVENT: &str = "hunt/event";
 
@@ -18,6 +18,59 @@ async fn await_listed(cluster: &Cluster, expected: &[(&str, &str)]) -> Result<()
         Ok(())
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_at_a_controller_names_one_of_several_channels() -> Result<()> {
+    let _slot = slot::take();
+    let mut cluster = Cluster::with_agents(1).await?;
+    cluster.add(Role::SeedsOnly, &[EVENT], &[]).await?;
+    cluster.publish(3).await?;
+    let cli = cluster.cli(0)?.env("CAIRN_CONTEXTS", cluster.path("contexts.toml"));
+    // The other channel has had no release yet.
+    cli.ok("rollout 1.0.0 --reason test").await?;
+    cli.ok("rollout 2.0.0 --reason test").await?;
+    cluster.release(EVENT, "1.0.0").await?;
+
+    let generation = cluster.generation(PROD).await?;
+    for change in [
+        "rollout 3.0.0 --reason test",
+        "rollout promote --reason test",
+        "rollout abort --reason test",
+        "rollout freeze --reason test",
+        "rollback --reason test",
+        "rollback --break-glass --reason test",
+        "kill pay --reason test",
+        "unkill pay --reason test",
+        "chart package 3.0.0",
+    ] {
+        let refusal = cli.stderr(exit::USAGE, change).await?;
+        assert_contains(&refusal, &[EVENT, &format!("`cairn {change} --channel {PROD}`")])?;
+    }
+    ensure!(cluster.generation(PROD).await? == generation);
+    ensure!(cluster.fired_rules(0).await? == ["pay"]);
+    for read in [
+        "history",
+        "kill",
+        "rollout status",
+        "rollout 3.0.0 --plan",
+        "rollback --plan --reason test",
+    ] {
+        cli.ok(read).await?;
+    }
+
+    cluster.cli(1)?.ok("kill pay --reason test").await?;
+    ensure!(cluster.fired_rules(1).await?.is_empty() && cluster.fired_rules(0).await? == ["pay"]);
+    cli.channel(PROD).ok("kill pay --reason test").await?;
+    cli.ok(&format!("context set game --addr http://{} --channel {PROD}", cluster.api(0)?)).await?;
+    cli.ok("unkill pay --reason test --in game").await?;
+
+    // A channel counts while its hosts are down, and until it is deleted.
+    cluster.stop(1).await?;
+    cli.exits(exit::USAGE, "rollback --reason test").await?;
+    cli.ok(&format!("channels delete {EVENT} --reason test")).await?;
+    cli.ok("rollback --reason test").await?;
+    cluster.assert_serves(0, PROD, "1.0.0").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
