@@ -114,27 +114,37 @@ fn others(Inputs { status, reports, time_ms, .. }: &Inputs<'_>) -> Vec<Finding> 
     status.members.iter().filter_map(finding).collect()
 }
 
-/// Returns one finding for all stopped agents, since a scale-in can leave many.
-fn stopped(status: &Status) -> Option<Finding> {
-    let lists = |filter: fn(&StoppedHost) -> bool| {
-        let all = status.stopped.iter().filter(|host| filter(host));
-        let hosts = BTreeSet::from_iter(all.clone().map(|host| (&host.name, &host.node)));
-        let names = Vec::from_iter(hosts.into_iter().map(|(name, _)| name.clone()));
-        let channels = Vec::from_iter(BTreeSet::from_iter(all.map(|host| host.channel.clone())));
-        (!names.is_empty()).then(|| (name_list(&channels), name_list(&names)))
+/// Groups the stopped agents of a channel, since a scale-in can leave many. A machine that shuts down may stop its
+/// agent first, so they are a problem only on hosts that are known to be up.
+fn stopped(status: &Status) -> impl Iterator<Item = Finding> {
+    let mut groups = BTreeMap::<_, Vec<&StoppedHost>>::new();
+    for host in &status.stopped {
+        groups.entry((&host.channel, host.host_up || host.returned)).or_default().push(host);
+    }
+    groups.into_iter().filter_map(|((channel, is_up), hosts)| {
+        Some(stopped_on(channel, &hosts)?.on_channel(channel).confirmed_if(is_up))
+    })
+}
+
+fn stopped_on(channel: &str, hosts: &[&StoppedHost]) -> Option<Finding> {
+    let names = |filter: fn(&StoppedHost) -> bool| {
+        let all = hosts.iter().filter(|host| filter(host));
+        let hosts = BTreeSet::from_iter(all.map(|host| (&host.name, &host.node)));
+        let names = Vec::from_iter(hosts.into_iter().map(|(name, _)| name));
+        (!names.is_empty()).then(|| name_list(&names))
     };
-    let behind = lists(|host| host.behind && !host.returned).map(|(channels, names)| {
-        format!("games may still run without the last change of {channels}: the agent is STOPPED on {names}")
+    let behind = names(|host| host.behind && !host.returned).map(|names| {
+        format!("games may still run without the last change of {channel}: the agent is STOPPED on {names}")
     });
-    let overdue = lists(|host| host.overdue && !host.behind && !host.returned).map(|(channels, names)| {
+    let overdue = names(|host| host.overdue && !host.behind && !host.returned).map(|names| {
         format!(
-            "games may still run, and would miss the next change of {channels}: the agent has been STOPPED \
+            "games may still run, and would miss the next change of {channel}: the agent has been STOPPED \
              for five minutes or more on {names}"
         )
     });
-    let returned = lists(|host| host.returned && (host.behind || host.overdue)).map(|(channels, names)| {
+    let returned = names(|host| host.returned && (host.behind || host.overdue)).map(|names| {
         format!(
-            "games may still run, and get no changes of {channels}: the agent has returned with another --games \
+            "games may still run, and get no changes of {channel}: the agent has returned with another --games \
              directory, or without their channel, on {names}"
         )
     });

@@ -65,8 +65,21 @@ fn id(index: u8) -> NodeId {
     NodeId([index; 16])
 }
 
+fn stopped_host(name: &str, channel: &str) -> StoppedHost {
+    let (node, name, channel) = (name.into(), name.into(), channel.into());
+    StoppedHost {
+        node,
+        name,
+        channel,
+        behind: true,
+        overdue: false,
+        returned: false,
+        host_up: false,
+    }
+}
+
 #[test]
-fn a_stopped_agent_is_a_warning_once_it_is_behind_or_overdue() {
+fn a_stopped_agent_is_a_finding_once_it_is_behind_or_overdue() {
     for (behind, overdue, returned, expected) in [
         (false, false, false, None),
         (false, false, true, None),
@@ -74,9 +87,9 @@ fn a_stopped_agent_is_a_warning_once_it_is_behind_or_overdue() {
         (false, true, false, Some("STOPPED for five minutes or more on n9")),
         (true, false, true, Some("or without their channel, on n9")),
     ] {
-        let (mut fleet, node, name, channel) =
-            (Fleet::new(), "9".into(), "n9".into(), "h/p".into());
-        fleet.status.stopped = vec![StoppedHost { node, name, channel, behind, overdue, returned }];
+        let mut fleet = Fleet::new();
+        fleet.status.stopped =
+            vec![StoppedHost { behind, overdue, returned, ..stopped_host("n9", "h/p") }];
         match (&fleet.lines()[..], expected) {
             ([], None) => {}
             ([line], Some(end)) => {
@@ -84,6 +97,51 @@ fn a_stopped_agent_is_a_warning_once_it_is_behind_or_overdue() {
             }
             (lines, _) => panic!("{lines:?} instead of {expected:?}"),
         }
+    }
+}
+
+#[test]
+fn a_stopped_agent_is_a_problem_of_its_channel_only_while_its_host_is_up() {
+    let mut fleet = Fleet::new();
+    fleet.status.stopped = vec![
+        stopped_host("retired-1", "h/p"),
+        stopped_host("retired-2", "h/p"),
+        StoppedHost { host_up: true, ..stopped_host("up", "h/p") },
+        StoppedHost { host_up: true, behind: false, ..stopped_host("restarting", "h/p") },
+        StoppedHost { returned: true, ..stopped_host("moved", "h/s") },
+    ];
+    let all = fleet.findings();
+    let found = all.iter().map(|one| {
+        (one.severity, one.channel.as_deref().unwrap(), one.message.rsplit_once(" on ").unwrap().1)
+    });
+    assert_eq!(
+        Vec::from_iter(found),
+        [
+            (Severity::Problem, "h/p", "up"),
+            (Severity::Problem, "h/s", "moved"),
+            (Severity::GameWarning, "h/p", "retired-1, retired-2"),
+        ]
+    );
+}
+
+#[test]
+fn a_game_in_trouble_is_a_problem_unless_a_scale_in_explains_it() {
+    for (trouble, has_lost_program, expected) in [
+        (Trouble::Hung, false, Severity::Problem),
+        (Trouble::Signal, false, Severity::Problem),
+        (Trouble::Gone, true, Severity::Problem),
+        (Trouble::Gone, false, Severity::GameWarning),
+    ] {
+        let mut fleet = Fleet::new();
+        fleet.reports[1].games = vec![GameHealth {
+            channel: "h/p".into(),
+            warning: Some(trouble.text().into()),
+            codes: TroubleCodes { problem: None, warning: Some(trouble) },
+            has_lost_program,
+            ..GameHealth::default()
+        }];
+        let severities = Vec::from_iter(fleet.findings().iter().map(|one| one.severity));
+        assert_eq!(severities, [expected], "{trouble:?} {has_lost_program}");
     }
 }
 
@@ -245,7 +303,7 @@ fn the_limit_of_killed_names_is_a_plain_warning_from_three_quarters_on() {
 }
 
 #[test]
-fn a_wrong_clock_and_a_certificate_are_plain_warnings_that_name_their_host() {
+fn a_wrong_clock_is_a_problem_and_a_certificate_a_warning_that_name_their_host() {
     let mut fleet = Fleet::new();
     assert_eq!(fleet.lines(), [""; 0]);
     fleet.reports[1].clock_offset_ms = 7_199_600;
@@ -257,7 +315,8 @@ fn a_wrong_clock_and_a_certificate_are_plain_warnings_that_name_their_host() {
             "certificate_renewal: a certificate for etcd_cert_file on n2 expired at 1970-01-01T00:00:05.000Z",
         ]
     );
-    assert!(fleet.findings().iter().all(|one| one.severity == Severity::Warning));
+    let severities = Vec::from_iter(fleet.findings().iter().map(|one| one.severity));
+    assert_eq!(severities, [Severity::Problem, Severity::Warning]);
 }
 
 /// Returns the next step for a crash loop on `n1` that begins at `minute`. `n1` serves `version`.
