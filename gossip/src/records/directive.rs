@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use self::extension::{Extensions, Fields};
 pub use self::kind::{BRIDGE, Intent, Kind, ROLLBACK, Target};
-pub use self::lineage::{LINE_MAX, Lineage, Unreported};
+pub use self::lineage::{LINE_MAX, Lineage, RollbackNote};
 use self::policy::{DelegationProof, POLICY_FORMAT};
 pub use self::reason::{Cause, NO_MATCH_PLAYED, Origin, Reason, WITHDRAWN, lacks_matches};
 use self::rollout::{Limits, Rollout};
@@ -101,7 +101,7 @@ pub struct Directive {
     pub target: BundleRef,
     /// The staged rollout in progress. If `None`, the whole channel switches at once.
     pub rollout: Option<Rollout>,
-    /// No further change is accepted from the controller while set.
+    /// Whether the channel accepts only rollbacks.
     pub freeze: bool,
     /// Digest of the preceding directive. `None` at the start of a chain, including a chain that replaces a
     /// revoked or deleted record.

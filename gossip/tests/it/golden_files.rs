@@ -324,20 +324,20 @@ fn extension_fields(mut policy: Policy, delegated: Directive) {
     assert_eq!(Directive::decode(&sample), Ok(measured));
     let mut rollback = staged.clone();
     rollback.lineage.line = Some(vec![staged.rollout.clone().unwrap().baseline]);
-    rollback.lineage.expects_receipt = true;
+    rollback.lineage.is_operator_rollback = true;
     let sample = from_hex(include_str!("golden/directive-4-lineage.hex"));
     assert_eq!(hex(&rollback.encode().unwrap()), hex(&sample));
     assert_eq!(Directive::decode(&sample), Ok(rollback));
-    let mut unreported = staged.clone();
-    unreported.lineage.unreported.push(cairn_gossip::directive::Unreported {
+    let mut carrying = staged.clone();
+    carrying.lineage.rollbacks.push(cairn_gossip::directive::RollbackNote {
         directive: Digest([1; 32]),
         key: Digest([2; 32]),
         actor: "ci".into(),
         reason: "job 7".into(),
     });
     let sample = from_hex(include_str!("golden/directive-4-unreported.hex"));
-    assert_eq!(hex(&unreported.encode().unwrap()), hex(&sample));
-    assert_eq!(Directive::decode(&sample), Ok(unreported));
+    assert_eq!(hex(&carrying.encode().unwrap()), hex(&sample));
+    assert_eq!(Directive::decode(&sample), Ok(carrying));
     let mut withdrawal = staged.clone();
     let spared = cairn_gossip::directive::Quarantined::new(&staged.target, "silent");
     withdrawal.lineage.spared = Some(Box::new(spared));

@@ -4,14 +4,14 @@ use cairn_authoring::plan;
 use cairn_authoring::version::Version;
 use cairn_cli::flags::{ChannelArgs, NodeArgs, RecordArgs};
 use cairn_cli::output::{self, Format};
+use cairn_client::channel;
 use cairn_client::signer::Signer;
-use cairn_client::{channel, directive};
 use cairn_control::command::guard::{self, Snapshot};
-use cairn_control::command::{self, Author, Caller, Change, Planner, ROLLBACK};
+use cairn_control::command::missed_games::Demand;
+use cairn_control::command::{self, Author, Caller, Change, Planner, ROLLBACK, RollbackRequest};
 use cairn_gossip::directive::Kind;
 use cairn_gossip::{BundleRef, RolloutStrategy};
-use cairn_types::channels::Channel;
-use cairn_types::clock::wall_ms;
+use cairn_types::channels::{Channel, History};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::overrides::RunningOverride;
@@ -20,11 +20,12 @@ use cairn_types::text::sanitize;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
 use super::step_args::StepArgs;
+use super::typed::Typed;
 
 const EXAMPLES: &str = "Examples:
   # roll back from 1.4.2 to the version before it; safe to repeat
   cairn rollback --reason \"drops too high\" --from 1.4.2
-  # roll back whichever version is live
+  # roll back the last release, unless someone already has
   cairn rollback --reason \"drops too high\"
   # roll back to a specific version
   cairn rollback --reason \"drops too high\" --to 1.4.0
@@ -42,12 +43,18 @@ const EXAMPLES: &str = "Examples:
     reason.required(false).required_unless_present("plan").default_value_if("plan", "true", "plan")
 }))]
 pub struct Args {
-    /// Roll back only if this version is live. If it was already rolled back, wait for the nodes; otherwise exit with 7
+    #[command(flatten)]
+    typed: Typed<Args>,
+    /// Roll back only if this version is live. If it was already rolled back, wait for the nodes; otherwise exit with 7.
+    /// After a rollback, a further one needs this or --to
     #[arg(long, value_name = "VERSION")]
     from: Option<String>,
     /// Version to roll back to [default: the previous version that is not quarantined]
     #[arg(long, value_name = "VERSION")]
     to: Option<String>,
+    /// Allow a quarantined version as the target
+    #[arg(long = "override", requires = "to")]
+    overrides: bool,
     /// Dry run: show the target version and what would change
     #[arg(long)]
     plan: bool,
@@ -73,47 +80,52 @@ pub struct Args {
 /// Records the earlier version as the next generation and waits until it is active.
 ///
 /// # Errors
-/// As `rollout`; exit code 2 if there is no version to roll back to.
+/// As `rollout` and [`command::rollback_target`].
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let staging = args.steps.checked(args.staged)?;
     let author = author(args.record.actor(), &args.record.reason);
     let channel_name = args.channel.channel.as_deref();
-    let operation = Operation::for_channel(channel_name, &args.node, author, format).await?;
+    let operation =
+        Operation::for_channel(channel_name, args.plan, &args.node, author, format).await?;
     let operation = operation.bound_to(args.snapshot.as_ref())?;
     let (client, current) = (&operation.client, &operation.current);
     let to = match &args.to {
         Some(version) => Some(channel::find_version(client, current, version).await?),
         None => None,
     };
+    let (overrides, break_glass) = (args.overrides, args.break_glass);
+    let is_refused = !overrides
+        && !break_glass
+        && to.as_ref().is_some_and(|to| command::needs_override(current, to).is_some());
+    let history = match is_refused {
+        true => {
+            client.read::<History>(&format!("/v1/channels/{}/history", current.channel)).await.ok()
+        }
+        false => None,
+    };
+    let history = &history.map_or_else(|| current.chain.clone(), |history| history.generations);
+    let flags = &args.typed.without(&["channel", "from", "to", "override"]);
+    let from = args.from.as_deref();
+    let request = RollbackRequest { from, to, overrides, break_glass, flags, history };
     let caller = caller(&operation.author, signer(&operation).as_ref());
-    let target = command::rollback_target(current, &caller, args.from.as_deref(), to)?;
+    let target = command::rollback_target(current, &caller, &request)?;
     let version = &target.version;
     if args.from.is_none() && args.to.is_none() && caller.is_retry(current) {
         output::note(&format!(
-            "this completes an earlier rollback with the same key, actor and reason; \
+            "this repeats the last rollback, which had the same key, actor and reason; \
              `--from {version}` rolls back further"
         ));
     }
     let kind = Change::to(target.clone(), ROLLBACK).kind(current);
-    let is_plain = args.from.is_none() && args.to.is_none();
-    if let Some(other) =
-        caller.follows_rollback(current, wall_ms()).filter(|_| is_plain && kind.is_rollback())
-    {
-        let live = current.version.as_deref().unwrap_or_default();
-        let (actor, reason) = (&other.actor, &other.reason);
-        let ago = cairn_console::view::ago(wall_ms().saturating_sub(other.time_ms));
-        output::note(&sanitize(&format!("warning: {actor} rolled back to {live} {ago}: {reason}")));
-        if !args.plan && args.snapshot.is_none() {
-            confirm_further(live, version).await?;
-        }
-    }
     if current.digest.is_some() && kind == Kind::Release {
         output::note(&format!(
             "warning: {version} is not an earlier version of {}, so this is a move forward",
             current.channel
         ));
     }
-    if let Some(one) = current.quarantined.iter().find(|one| one.digest == target.digest) {
+    if let Some(one) =
+        current.quarantined.iter().find(|one| one.digest == target.digest && !overrides)
+    {
         output::note(&format!("warning: {version} is quarantined: {}", sanitize(&one.reason)));
     }
     if let Some(name) = current.revoked_publishers.get(version) {
@@ -122,7 +134,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         )));
     }
     if !args.plan {
-        return apply(operation, args.from.as_deref(), target, staging, args.break_glass).await;
+        return apply(operation, &request, target, staging).await;
     }
     let live = current.versions.first().ok_or_else(|| {
         Failure::usage(format!("{} has no version to compare with", current.channel))
@@ -133,30 +145,22 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     plan::between(&current.channel, [&old, &new], now_ms, false, format)?;
     let [before, after] =
         [old.evaluator(false)?, new.evaluator(false)?].map(|one| one.running_overrides(now_ms));
-    warn_kept(&before, &after, version);
+    warn_kept(&before, &after, &current.channel, version);
     Ok(Exit::Ok)
-}
-
-/// Asks on a terminal before going back from `version`, to which someone else has just rolled back.
-async fn confirm_further(version: &str, target: &str) -> Result<(), Failure> {
-    let question = format!("Roll back further, to {target}?");
-    if output::confirm(&question).await == Some(false) {
-        return Err(Failure::new(Exit::Conflict, format!("{version} stays live"))
-            .hint(format!("nothing was changed; `--from {version}` rolls back without asking")));
-    }
-    Ok(())
 }
 
 /// Rolls a staged rollout back to its baseline.
 pub(super) async fn abort(operation: Operation<'_>, from: Option<&str>) -> Result<Exit, Failure> {
     let caller = caller(&operation.author, signer(&operation).as_ref());
+    let flags = &["--reason".to_owned(), operation.author.reason.clone()];
+    let request = RollbackRequest { from, flags, ..RollbackRequest::default() };
     let baseline = match from {
         Some(version) if !guard::is_running(&operation.current, version)? => {
-            command::rollback_target(&operation.current, &caller, from, None)?
+            command::rollback_target(&operation.current, &caller, &request)?
         }
         _ => command::abort(&operation.current, &caller)?,
     };
-    apply(operation, from, baseline, None, false).await
+    apply(operation, &request, baseline, None).await
 }
 
 /// Warns about the overrides that were running `before`, and that the rollback to `target` has not ended.
@@ -167,7 +171,7 @@ async fn warn_same_overrides(operation: &Operation<'_>, before: &Status, target:
         return;
     }
     match operation.client.read::<Status>("/v1/status").await {
-        Ok(after) => warn_kept(&before, &after.overrides, target),
+        Ok(after) => warn_kept(&before, &after.overrides, &operation.current.channel, target),
         Err(failure) => {
             output::note(&sanitize(&format!(
                 "warning: cannot check running overrides: {}",
@@ -177,12 +181,12 @@ async fn warn_same_overrides(operation: &Operation<'_>, before: &Status, target:
     }
 }
 
-fn warn_kept(before: &[RunningOverride], after: &[RunningOverride], target: &str) {
+fn warn_kept(before: &[RunningOverride], after: &[RunningOverride], channel: &str, target: &str) {
     for kept in
         after.iter().filter(|one| one.version == target && before.iter().any(|it| it.is_like(one)))
     {
         output::note(&sanitize(&format!(
-            "warning: {target} has the same running override, {kept}; `cairn kill --param {}` disables it",
+            "warning: {target} has the same running override, {kept}; `cairn kill --param {} --channel {channel}` disables it",
             kept.param
         )));
     }
@@ -198,28 +202,14 @@ fn caller<'a>(author: &'a Author, signer: Option<&Signer>) -> Caller<'a> {
     Caller { key, actor: &author.actor, reason: &author.reason }
 }
 
-/// Records that the rollback is complete. The rollback has succeeded, so a failure is only a warning.
-async fn send_receipt(operation: &Operation<'_>) {
-    let Some(signer) = signer(operation) else { return };
-    let (channel, caller) = (&operation.current.channel, caller(&operation.author, Some(&signer)));
-    if let Err(failure) =
-        directive::send_receipt(&operation.client, channel, &caller, &signer).await
-    {
-        output::note(&format!(
-            "warning: cannot record that this rollback is done: {}; use --from for the next one",
-            sanitize(&failure.message)
-        ));
-    }
-}
-
 /// Records the rollback to `target` and waits for the nodes.
 async fn apply(
     mut operation: Operation<'_>,
-    from: Option<&str>,
+    request: &RollbackRequest<'_>,
     target: BundleRef,
     staging: Option<RolloutStrategy>,
-    break_glass: bool,
 ) -> Result<Exit, Failure> {
+    let RollbackRequest { from, break_glass, .. } = *request;
     let status: Status = match operation.take_status() {
         Some(status) => status,
         None => operation.client.read("/v1/status").await?,
@@ -232,7 +222,7 @@ async fn apply(
         status: &status,
         seed: channel::seed(),
     });
-    let wait = operation.start_wait();
+    let wait = operation.start_wait().demanding(Demand::Rollback);
     let mut quarantines =
         from.and_then(|from| command::reverted_without_quarantine(&operation.current, from));
     let may_quarantine = operation.current.rollout.is_none()
@@ -253,11 +243,12 @@ async fn apply(
     let recorded = operation.record(Retry::AfterLeader, decide).await;
     let has_lost_race = operation.current.generation > base
         && recorded.as_ref().is_err_and(|failure| failure.exit == Exit::Conflict);
-    if has_lost_race && from.is_some() && operation.current.digest == Some(target.digest) {
-        // The winner made the same rollback, so this command repeats it.
+    if has_lost_race && operation.current.digest == Some(target.digest) {
+        // The winner made the same change, so this command counts as if it had come later. It must not go further.
         let caller = caller(&operation.author, signer(&operation).as_ref());
-        let target = command::rollback_target(&operation.current, &caller, from, Some(target))?;
-        return Box::pin(apply(operation, from, target, staging, break_glass)).await;
+        if command::rollback_target(&operation.current, &caller, request)? == target {
+            return Box::pin(apply(operation, request, target, staging)).await;
+        }
     }
     let (goal, change) = recorded?;
     warn_without_leader(change.as_ref(), &status);
@@ -273,7 +264,10 @@ async fn apply(
             };
             operation.note(&format!("generation {} {effect}", goal.generation));
             if change.break_glass && change.freeze == Some(true) {
-                operation.note("the channel is now frozen; `cairn rollout unfreeze` unfreezes it");
+                operation.note(&format!(
+                    "the channel is now frozen; `cairn rollout unfreeze --channel {}` unfreezes it",
+                    goal.channel
+                ));
             }
         }
     }
@@ -282,9 +276,6 @@ async fn apply(
     } else {
         wait.active(&goal).await
     };
-    if outcome.is_ok() {
-        send_receipt(&operation).await;
-    }
     if outcome.as_ref().err().is_none_or(|failure| failure.exit != Exit::Unreachable) {
         warn_same_overrides(&operation, &status, &goal.version).await;
     }

@@ -23,9 +23,9 @@ const EVALUATIONS_MIN: u16 = 9;
 const IGNORES_GAMES: u16 = 11;
 const LINE: u16 = 12;
 const METRIC_GATES: u16 = 13;
-const EXPECTS_RECEIPT: u16 = 14;
+const OPERATOR_ROLLBACK: u16 = 14;
 const ROLLS_BACK_ON_STALL: u16 = 15;
-const UNREPORTED: u16 = 16;
+const ROLLBACKS: u16 = 16;
 const REVISION: u16 = 18;
 const SPARES_FIRST: u16 = 20;
 const OPTIONAL_ON_STALL: u16 = 22;
@@ -65,9 +65,9 @@ impl Extensions {
             field(IGNORES_GAMES, self.limits.ignores_games.then_some(())),
             field(LINE, self.lineage.line.as_ref()),
             field(METRIC_GATES, Some(&self.limits.metric_gates).filter(|all| !all.is_empty())),
-            field(EXPECTS_RECEIPT, self.lineage.expects_receipt.then_some(())),
+            field(OPERATOR_ROLLBACK, self.lineage.is_operator_rollback.then_some(())),
             field(ROLLS_BACK_ON_STALL, on_stall(false)),
-            field(UNREPORTED, Some(&self.lineage.unreported).filter(|all| !all.is_empty())),
+            field(ROLLBACKS, Some(&self.lineage.rollbacks).filter(|all| !all.is_empty())),
             field(REVISION, self.lineage.revision.as_ref()),
             field(SPARES_FIRST, self.spares_first.then_some(())),
             field(OPTIONAL_ON_STALL, on_stall(true)),
@@ -102,9 +102,9 @@ impl Extensions {
                     found.limits.metric_gates = metric_gates(&names)
                         .map_err(|reason| Fault::Malformed { subject, reason })?;
                 }
-                EXPECTS_RECEIPT => found.lineage.expects_receipt = true,
+                OPERATOR_ROLLBACK => found.lineage.is_operator_rollback = true,
                 ROLLS_BACK_ON_STALL => found.limits.rolls_back_on_stall = true,
-                UNREPORTED => found.lineage.unreported = value(subject, bytes)?,
+                ROLLBACKS => found.lineage.rollbacks = value(subject, bytes)?,
                 REVISION => found.lineage.revision = Some(value(subject, bytes)?),
                 SPARES_FIRST => found.spares_first = true,
                 OPTIONAL_ON_STALL => {

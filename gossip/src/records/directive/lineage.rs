@@ -18,11 +18,11 @@ pub const LINE_MAX: usize = 24;
 pub struct Lineage {
     /// The rollback candidates. `None` means [`Directive::prior`] without the quarantined versions.
     pub line: Option<Vec<BundleRef>>,
-    /// This is a rollback whose command sends a receipt once it has reported success.
-    pub expects_receipt: bool,
-    /// Earlier rollbacks that are still in effect and have no receipt, latest first. They are carried forward until
-    /// the next release, so that a retry is recognized after its first attempt has left the chain.
-    pub unreported: Vec<Unreported>,
+    /// `cairn rollback` wrote this directive, to return to an earlier version.
+    pub is_operator_rollback: bool,
+    /// The rollback that set the version which this directive keeps. Release 0.11 lists every rollback that is in
+    /// effect and has no receipt, latest first.
+    pub rollbacks: Vec<RollbackNote>,
     /// The source revision of a released version, from which its content can be published again if it is lost.
     pub revision: Option<String>,
     /// The version that the leader has rolled back without a quarantine. Agents before 0.8 refuse such a rollback,
@@ -32,11 +32,11 @@ pub struct Lineage {
     pub strict: Vec<String>,
 }
 
-/// A rollback whose command has not reported success.
+/// The author of a rollback, which outlasts its directive in the chain.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Unreported {
+pub struct RollbackNote {
     pub directive: Digest,
-    /// The public key that signed the directive.
+    /// The public key that ran `cairn rollback`. Zero for a rollback by the leader or a bridge.
     pub key: Digest,
     pub actor: String,
     pub reason: String,

@@ -4,10 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_control::command::{self, Author, Caller, Change};
+use cairn_control::command::{Author, Change};
 use cairn_trust::identity;
 use cairn_types::channels::{Channel, Proposed};
-use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::{CoordinatorStatus, Status};
@@ -75,20 +74,6 @@ impl Prepared {
             result => result,
         }
     }
-}
-
-/// Records that the rollback of `caller` was reported as done.
-pub async fn send_receipt(
-    client: &Client,
-    channel: &str,
-    caller: &Caller<'_>,
-    signer: &Signer,
-) -> Result<(), Failure> {
-    let current = crate::channel::read(client, channel).await?;
-    let Some(receipt) = command::receipt(&current, caller, wall_ms()) else { return Ok(()) };
-    let body = cairn_trust::receipt::sign(&receipt, &signer.key).body;
-    let headers = [("content-type", "application/octet-stream".to_owned())];
-    client.send(Method::POST, "/v1/receipts", &headers, body).await?.success().map(drop)
 }
 
 /// Improves the error of a change that timed out or could not be submitted. If the coordinator is

@@ -37,10 +37,9 @@ impl Policy {
             (_, ["events" | "consumers", ..]) => Policy::Never,
             ("GET", _)
             | ("PUT", ["bundles"])
-            | (
-                "POST",
-                ["evaluate" | "roll" | "keys" | "receipts"] | ["channels", _, _, "preview"],
-            ) => Policy::Always,
+            | ("POST", ["evaluate" | "roll" | "keys"] | ["channels", _, _, "preview"]) => {
+                Policy::Always
+            }
             _ => Policy::UntilSent,
         }
     }

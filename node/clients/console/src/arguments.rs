@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_control::command::guard::Snapshot;
+use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use crate::actions::Action;
@@ -57,6 +58,11 @@ pub fn form_args(
         Action::Resume => owned(&["rollout", "resume"]),
         Action::Freeze => owned(&["rollout", "freeze"]),
         Action::Unfreeze => owned(&["rollout", "unfreeze"]),
+        Action::Rollback if field("rolled-back").is_some() && field("further").is_none() => {
+            let message =
+                "the channel was already rolled back; confirm that you mean to go further";
+            return Err(Failure::new(Exit::Conflict, message));
+        }
         Action::Rollback => {
             let to = format!("--to={}", required("version", "which version")?);
             let break_glass = field("break-glass").map(|_| "--break-glass".to_owned());

@@ -7,8 +7,7 @@ use std::collections::BTreeMap;
 use axum::http::StatusCode;
 use cairn_gossip::directive::Kind;
 pub use cairn_gossip::directive::{NO_MATCH_PLAYED, lacks_matches};
-use cairn_gossip::rollout::FULL_SHARE;
-use cairn_gossip::rollout::Slowdown;
+use cairn_gossip::rollout::{CONTROLLER, FULL_SHARE, Slowdown};
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Gates, Limits, SignedDirective};
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
@@ -82,8 +81,7 @@ pub struct Channel {
     /// rollout.
     #[serde(default)]
     pub withdrawn: Option<BundleRef>,
-    /// The rollbacks in `chain` that expect a receipt, newest first. A receipt is a signed record that the
-    /// command reported success; it distinguishes a second rollback from a retry of the first.
+    /// The rollbacks by operators in `chain`, and those that its directives carry forward, newest first.
     #[serde(default)]
     pub rollbacks: Vec<Rollback>,
     /// The versions on which agents refuse an evaluation that omits an input, latest first.
@@ -101,21 +99,20 @@ pub struct Channel {
     pub reads_optional_on_stall: bool,
 }
 
-/// A recent rollback, and the outcome of its command.
+/// A recent rollback.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rollback {
     /// The digest of the rollback's directive.
     pub directive: Digest,
-    /// The public key that signed the directive.
+    /// The public key that ran `cairn rollback`. Zero for a rollback by the leader or a bridge.
     pub key: Digest,
     pub actor: String,
     pub reason: String,
     /// Whether the channel is still at the rollback's target, or at an earlier version.
     pub in_effect: bool,
-    /// Whether the command reported success.
+    /// Whether a 0.11 CLI has sent a receipt for it, a signed record that the command succeeded.
     pub reported: bool,
-    /// The sequence number of the latest receipt (see [`Channel::rollbacks`]) signed by `key`, or 0. The
-    /// next receipt needs a higher one to replace it.
+    /// The sequence number of the latest receipt signed by `key`, or 0.
     pub receipt_order: u64,
 }
 
@@ -155,18 +152,6 @@ impl Channel {
     /// Returns the directive that set the current version, while the chain has it.
     pub fn latest_change(&self) -> Option<&Step> {
         self.chain.iter().find(|step| step.kind != Some(Kind::Continuation))
-    }
-
-    /// Returns the directive that set the current version, if it is a [`Kind::AutomaticRollback`] and the chain
-    /// still has the rollout that it ended.
-    pub fn automatic_rollback(&self) -> Option<&Step> {
-        let ended = self.chain.iter().position(|step| step.step.is_some())?;
-        let change = self.chain[..ended].last()?;
-        // The entry of an ended rollout names its baseline.
-        if self.chain[..=ended].iter().any(|step| step.digest != change.digest) {
-            return None;
-        }
-        (change.kind == Some(Kind::AutomaticRollback)).then_some(change)
     }
 
     /// Returns the default rollback target: the latest earlier version that is not quarantined.
@@ -423,6 +408,11 @@ pub struct Step {
 }
 
 impl Step {
+    /// Names the author of the change. The `actor` of the leader's steps is that of their plan.
+    pub fn author(&self) -> &str {
+        if self.writer == CONTROLLER { "the leader" } else { &self.actor }
+    }
+
     /// Names the signing key. The leader's steps also name the key that started the rollout.
     pub fn signed_by(&self) -> Option<String> {
         let signer = self.signer.as_ref()?;

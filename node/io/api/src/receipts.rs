@@ -1,4 +1,4 @@
-//! `/v1/receipts`: accepts the signed record that a rollback was reported as done.
+//! `/v1/receipts`: accepts a 0.11 CLI's signed record that it has reported a rollback as done.
 
 use std::time::Duration;
 
@@ -33,7 +33,9 @@ pub async fn store(
             }
             _ => refused(StatusCode::BAD_REQUEST, "bad-directive"),
         };
-        problem.detail(fault.to_string()).hint("only `cairn rollback` sends receipts")
+        problem
+            .detail(fault.to_string())
+            .hint("only `cairn rollback` of release 0.11 sends receipts")
     })?;
     match tokio::time::timeout(TIMEOUT, api.agent.store_receipt(notice)).await {
         Ok(stored) => stored.map(|()| StatusCode::NO_CONTENT).map_err(Problem::stopped),

@@ -5,7 +5,7 @@
 //! | [`directory`] | the key directory on disk: root key, key list, signing keys, `cluster.key` |
 //! | [`identity`] | the node's key, signature domains, and verification against the key list |
 //! | [`join`] | the join string, which admits a host to a fleet |
-//! | [`kill`], [`receipt`], [`timer_checkpoint`], [`rollout_evidence`], [`outbox`] | the signed records of kill switches, rollbacks, timers, rollouts and webhooks |
+//! | [`kill`], [`timer_checkpoint`], [`rollout_evidence`], [`outbox`] | the signed records of kill switches, timers, rollouts and webhooks |
 //! | [`tls`] | mutual TLS between agents, and TLS for the remote API |
 //! | [`key_auth`] | authentication with signing keys for the remote API |
 //! | [`token`] | bearer tokens for the remote API |
@@ -26,7 +26,6 @@ pub mod join;
 pub mod key_auth;
 pub mod kill;
 pub mod outbox;
-pub mod receipt;
 pub mod rollout_evidence;
 pub mod timer_checkpoint;
 pub mod tls;

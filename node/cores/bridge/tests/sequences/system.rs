@@ -117,7 +117,7 @@ impl System {
     }
 
     pub(crate) fn hotfix(&mut self, number: u8, is_staged: bool) {
-        let channel = fixture::History { record: self.record.clone(), receipt: None };
+        let channel = fixture::History { record: self.record.clone() };
         let rollout = is_staged.then(|| channel.steps());
         self.run_command(&Change { rollout, ..Change::to(fixture::version(number), ROLLOUT) });
     }
@@ -258,7 +258,7 @@ impl System {
     }
 
     fn extend(&mut self, write: impl FnOnce(&mut fixture::History)) {
-        let mut channel = fixture::History { record: self.record.take(), receipt: None };
+        let mut channel = fixture::History { record: self.record.take() };
         write(&mut channel);
         self.current = Rc::new(Channel::of("hunt/prod", channel.record.as_ref()).unwrap());
         self.history.insert(0, self.current.chain[0].clone());

@@ -11,7 +11,7 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 
 use super::line;
-use crate::records::receipt;
+use crate::records::rollbacks;
 
 /// The writer of `cairn rollback`. The version that it replaces is quarantined.
 pub use cairn_gossip::directive::ROLLBACK;
@@ -129,8 +129,10 @@ impl Change {
             let is_release = kind == Kind::Release;
             directive.lineage = Lineage {
                 line,
-                expects_receipt: self.writer == ROLLBACK,
-                unreported: if is_release { Vec::new() } else { receipt::unreported(current) },
+                is_operator_rollback: is_rollback && self.writer == ROLLBACK,
+                rollbacks: Vec::from_iter(
+                    rollbacks::last(current).filter(|_| kind == Kind::Continuation),
+                ),
                 revision: self.revision.clone().filter(|text| is_release && !text.is_empty()),
                 spared: None,
                 strict: self.strict_versions(current),
@@ -166,10 +168,10 @@ impl Change {
             writer if writer == ROLLBACK || self.freeze.is_some() => return Ok(()),
             _ => format!("{channel} is frozen"),
         };
-        Err(Failure::new(Exit::Conflict, message).hint(
+        Err(Failure::new(Exit::Conflict, message).hint(format!(
             "`cairn history` shows who froze it; unfreeze it with `cairn rollout unfreeze \
-             --reason TEXT`",
-        ))
+             --channel {channel} --reason TEXT`"
+        )))
     }
 
     /// Returns whether the change must skip generations that may be written concurrently: by the leader under
@@ -199,10 +201,10 @@ impl Change {
     }
 }
 
-/// Drops the revision, the oldest unreported rollback, or else the oldest entry of a long list of strict versions, of
+/// Drops the revision, the last rollback, or else the oldest entry of a long list of strict versions, of
 /// a long line or of the quarantine. Returns whether there was one.
 fn drop_oldest(directive: &mut Directive) -> bool {
-    if directive.lineage.revision.take().is_some() || directive.lineage.unreported.pop().is_some() {
+    if directive.lineage.revision.take().is_some() || directive.lineage.rollbacks.pop().is_some() {
         return true;
     }
     // The first two are usually the target and the baseline.
@@ -314,22 +316,6 @@ mod tests {
         check(&[("1", out), ("2", steps)], Some("1"));
         check(&[("1", out), ("2", steps), ("3", steps)], Some("1"));
         check(&[("1", out), ("2", steps), ("3", out)], Some("1"));
-    }
-
-    #[test]
-    fn a_rollback_never_completes_a_rollout_that_began_during_a_staged_rollback() {
-        let (out, steps) = (ROLLOUT, "staged");
-        let mut current = after(&[("1", out), ("2", out), ("1", steps)]);
-        let replaced = after(&[("1", out), ("2", out), ("1", ROLLBACK)]).quarantined;
-        current.quarantined.clone_from(&replaced);
-        assert_eq!(crate::command::previous(&current).unwrap_err().exit, Exit::Usage);
-        current.chain[0].writer = ROLLBACK.to_owned();
-        assert_eq!(crate::command::previous(&current).unwrap(), version(1));
-
-        let mut current = after(&[("1", out), ("2", out), ("1", steps), ("3", steps)]);
-        current.quarantined = replaced;
-        current.chain[0].writer = ROLLOUT.to_owned();
-        assert!(crate::command::previous(&current).unwrap_err().hint.unwrap().contains("--to"));
     }
 
     #[test]

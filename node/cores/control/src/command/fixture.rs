@@ -9,7 +9,7 @@ use cairn_types::channels::Channel;
 use cairn_types::failure::Failure;
 
 use super::{Author, Caller, Change, ROLLOUT};
-use crate::records::receipt::{self, Receipt};
+use crate::records::rollbacks;
 
 /// The author of every change.
 pub const CALLER: Caller<'static> = Caller { key: [1; 32], actor: "ci", reason: "job 41" };
@@ -21,7 +21,6 @@ pub fn version(number: u8) -> BundleRef {
 #[derive(Default)]
 pub struct History {
     pub record: Option<ChannelRecord>,
-    pub receipt: Option<Receipt>,
 }
 
 impl History {
@@ -32,7 +31,7 @@ impl History {
     }
 
     pub fn current(&self) -> Channel {
-        let rollbacks = receipt::rollbacks_with(self.record.as_ref(), |_| self.receipt.clone());
+        let rollbacks = rollbacks::list(self.record.as_ref());
         Channel { rollbacks, ..Channel::of("hunt/prod", self.record.as_ref()).unwrap() }
     }
 

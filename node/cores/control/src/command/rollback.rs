@@ -1,20 +1,19 @@
-//! Chooses the target of a rollback, so that a retried command does not roll back further.
+//! Chooses the target of a rollback.
+//!
+//! A plain rollback, without `--from` and `--to`, undoes a release. If a rollback has set the live version, the caller
+//! most likely means the version that is already gone. So a retry of that rollback waits for it, and any other is refused.
 
 use cairn_gossip::BundleRef;
-use cairn_gossip::directive::Kind;
-use cairn_types::channels::{Channel, Rollback, Step};
+use cairn_types::channels::{Channel, Quarantined, Step};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::signers::Signer;
 use cairn_types::status::Status;
-use cairn_types::text::sanitize;
+use cairn_types::text::{sanitize, shell_command};
 
 use super::line;
-use super::release::{is_rolling_back, live_version, running_rollout, started_by};
-use crate::records::receipt::Receipt;
-
-/// The time in which two operators' rollbacks probably answer the same incident.
-const RECENT_MS: u64 = 15 * 60_000;
+use super::quarantine::rollback_of;
+use super::release::{is_rolling_back, live_version, running_rollout};
+use crate::records::rollbacks;
 
 /// The properties that a retry shares with the first attempt.
 #[derive(Clone, Copy, Debug)]
@@ -26,29 +25,35 @@ pub struct Caller<'a> {
 }
 
 impl Caller<'_> {
-    /// Returns whether this caller's earlier rollback is in effect, and was never reported as done.
+    /// Returns whether this caller's rollback has set the channel's version.
     pub fn is_retry(&self, current: &Channel) -> bool {
-        !is_releasing(current)
-            && baseline_under_approval(current).is_none()
-            && current
-                .rollbacks
-                .iter()
-                .any(|one| self.is_author_of(one) && one.in_effect && !one.reported)
+        rollbacks::last(current).is_some_and(|last| {
+            (last.key.0, &*last.actor, &*last.reason) == (self.key, self.actor, self.reason)
+        })
     }
+}
 
-    /// Returns the channel's latest change if it is someone else's rollback, and so recent at `time_ms` that
-    /// both probably mean the same version.
-    pub fn follows_rollback<'c>(&self, current: &'c Channel, time_ms: u64) -> Option<&'c Step> {
-        let latest = current.latest_change().filter(|step| step.kind == Some(Kind::Rollback))?;
-        let is_recent = time_ms.saturating_sub(latest.time_ms) < RECENT_MS;
-        let id = |signer: Signer| signer.id;
-        let is_own = latest.actor == self.actor
-            && latest.signer.clone().map(id) == Signer::of(&self.key).map(id);
-        (is_recent && !is_own).then_some(latest)
-    }
+/// The flags of `cairn rollback`.
+#[derive(Clone, Debug, Default)]
+pub struct RollbackRequest<'a> {
+    pub from: Option<&'a str>,
+    pub to: Option<BundleRef>,
+    /// Whether `to` may be quarantined.
+    pub overrides: bool,
+    pub break_glass: bool,
+    /// The arguments other than the versions and the channel, which a refusal repeats.
+    pub flags: &'a [String],
+    /// The channel's history, newest first, in which a refusal finds who quarantined `to`.
+    pub history: &'a [Step],
+}
 
-    fn is_author_of(&self, rollback: &Rollback) -> bool {
-        (rollback.key.0, &*rollback.actor, &*rollback.reason) == (self.key, self.actor, self.reason)
+impl RollbackRequest<'_> {
+    /// Returns this command as text for a shell, with `versions` as the arguments that choose the versions.
+    fn command(&self, current: &Channel, versions: &[&str]) -> String {
+        let named = ["rollback", "--channel", &current.channel].into_iter();
+        let all = named.chain(versions.iter().copied()).map(str::to_owned);
+        sanitize(&shell_command(&Vec::from_iter(all.chain(self.flags.iter().cloned()))))
+            .into_owned()
     }
 }
 
@@ -69,46 +74,79 @@ pub fn reverted_without_quarantine(current: &Channel, from: &str) -> Option<Bund
         .then(|| version.clone())
 }
 
-/// Returns an automatic rollback that the caller may have missed: nothing has followed it, or its version is not
-/// quarantined yet.
-fn unacknowledged_rollback(current: &Channel) -> Option<&Step> {
-    // A bridge's rollback of a canary counts too, once the leader has confirmed it.
-    let mut since_rollout = current.chain.iter().take_while(|step| step.step.is_none());
-    let confirmation =
-        since_rollout.find(|step| step.plan.is_some() && current.withdrawn.is_some());
-    let rollback = current.automatic_rollback().or(confirmation)?;
-    let is_newest = current.chain.first() == Some(rollback) && !current.frozen;
-    (is_newest || current.withdrawn.is_some()).then_some(rollback)
+/// Describes the rollback that has set the channel's version, if any. Going further must then be deliberate.
+pub fn already_rolled_back(current: &Channel) -> Option<String> {
+    let (last, live) = (rollbacks::last(current)?, current.version.as_ref()?);
+    let (channel, actor, reason) = (&current.channel, last.actor, last.reason);
+    let text = format!("{channel} was already rolled back to {live} by {actor}: {reason}");
+    Some(sanitize(&text).into_owned())
 }
 
-fn is_releasing(current: &Channel) -> bool {
-    current.rollout.is_some() && !is_rolling_back(current)
-}
-
-/// Returns the baseline of a rollout that the [two-person rule](crate::admission::approval) treats as a release. A plain
-/// rollback must not try to complete it, even if `rollback --to` started it.
-fn baseline_under_approval(current: &Channel) -> Option<&BundleRef> {
-    let baseline = &current.rollout.as_ref()?.from;
-    (current.needs_approval && current.line.contains(baseline)).then_some(baseline)
+/// Returns the quarantine that keeps `rollback --to` from `target`. Nodes still serve a rollout's baseline, so an
+/// abort always works.
+pub fn needs_override<'c>(current: &'c Channel, target: &BundleRef) -> Option<&'c Quarantined> {
+    let is_baseline = current.rollout.as_ref().is_some_and(|one| one.from.digest == target.digest);
+    current.quarantined.iter().find(|one| one.digest == target.digest && !is_baseline)
 }
 
 /// Returns the target of `cairn rollback`. It is the live version if the rollback has already happened.
 ///
 /// # Errors
-/// Exit code 7 if `from` is neither live nor rolled back, and as [`previous`].
+/// Exit code 7 for a plain rollback after another one, and if `from` is neither live nor rolled back. Exit code 2 for a
+/// quarantined target without `overrides`, and as [`previous`].
 pub fn rollback_target(
     current: &Channel,
     caller: &Caller<'_>,
-    from: Option<&str>,
-    to: Option<BundleRef>,
+    request: &RollbackRequest<'_>,
 ) -> Result<BundleRef, Failure> {
-    let Some(from) = from else {
-        return match to {
-            Some(target) => Ok(target),
-            None if caller.is_retry(current) => live_version(current),
-            None => previous(current),
-        };
+    let target = match (request.from, request.to.clone()) {
+        (None, None) => return plain_target(current, caller, request),
+        (None, Some(target)) => target,
+        (Some(from), to) => target_from(current, from, to)?,
     };
+    let Some(entry) =
+        needs_override(current, &target).filter(|_| !request.overrides && !request.break_glass)
+    else {
+        return Ok(target);
+    };
+    let by = rollback_of(entry, request.history).map(|step| format!(" by {}", step.author()));
+    let message =
+        format!("{} was rolled back{}: {}", entry.version, by.unwrap_or_default(), entry.reason);
+    let mut versions =
+        Vec::from_iter(current.version.iter().flat_map(|live| ["--from", live.as_str()]));
+    versions.extend(["--to", &target.version, "--override"]);
+    let command = request.command(current, &versions);
+    Err(Failure::usage(sanitize(&message))
+        .hint(format!("nothing was changed; to undo that rollback: {command}")))
+}
+
+fn plain_target(
+    current: &Channel,
+    caller: &Caller<'_>,
+    request: &RollbackRequest<'_>,
+) -> Result<BundleRef, Failure> {
+    // Most nodes may still serve the version that a staged rollback leaves, so anyone may complete it.
+    if caller.is_retry(current) || is_rolling_back(current) {
+        return live_version(current);
+    }
+    let Some(message) = already_rolled_back(current) else { return previous(current) };
+    let live = live_version(current)?.version;
+    let further = match current.previous() {
+        Some(BundleRef { version, .. }) => {
+            // `--from` is ambiguous if other content with the same number was rolled back.
+            let versions = match is_quarantined(current, &live) {
+                true => ["--to", version.as_str()],
+                false => ["--from", live.as_str()],
+            };
+            let command = request.command(current, &versions);
+            format!("to quarantine {live} too and go back to {version}: {command}")
+        }
+        None => format!("no version before {live} is available for a rollback"),
+    };
+    Err(Failure::new(Exit::Conflict, message).hint(format!("nothing was changed; {further}")))
+}
+
+fn target_from(current: &Channel, from: &str, to: Option<BundleRef>) -> Result<BundleRef, Failure> {
     let live = live_version(current)?;
     if live.version == from && is_quarantined(current, from) {
         let message =
@@ -118,12 +156,12 @@ pub fn rollback_target(
         );
     }
     if live.version == from {
-        return to.map_or_else(|| earlier_version(current, &live), Ok);
+        return to.map_or_else(|| previous(current), Ok);
     }
     let is_reverted =
         is_quarantined(current, from) || reverted_without_quarantine(current, from).is_some();
-    if is_reverted && !is_releasing(current) && to.is_none_or(|target| target.digest == live.digest)
-    {
+    let is_releasing = current.rollout.is_some() && !is_rolling_back(current);
+    if is_reverted && !is_releasing && to.is_none_or(|target| target.digest == live.digest) {
         return Ok(live);
     }
     let state = if current.rollout.is_some() { "is rolling out" } else { "is at" };
@@ -147,24 +185,10 @@ pub fn abort(current: &Channel, caller: &Caller<'_>) -> Result<BundleRef, Failur
     }
 }
 
-/// Returns the receipt to send after reporting success, if one is due. `current` must include the rollback.
-pub fn receipt(current: &Channel, caller: &Caller<'_>, time_ms: u64) -> Option<Receipt> {
-    let due = current.rollbacks.iter().find(|one| caller.is_author_of(one) && !one.reported)?;
-    let own = current.rollbacks.iter().filter(|one| one.key.0 == caller.key);
-    let reported = own.filter(|one| one.reported || caller.is_author_of(one));
-    Some(Receipt {
-        channel: current.channel.clone(),
-        // The timestamp makes this receipt outrank older ones that this agent has not received.
-        order: due.receipt_order.saturating_add(1).max(time_ms),
-        directives: reported.map(|one| one.directive).collect(),
-    })
-}
-
-/// Returns the target of `cairn rollback` without `--to` and `--from`, if it is not a retry.
+/// Returns the version that a rollback of the live one returns to.
 ///
 /// # Errors
-/// Exit code 2 if there is no earlier version. Exit code 7 after an automatic rollback: the caller most
-/// likely means the version that was just rolled back, and would revert the good version by mistake.
+/// Exit code 2 if there is no earlier version.
 pub fn previous(current: &Channel) -> Result<BundleRef, Failure> {
     let Some(live) = current.versions.first() else {
         return Err(Failure::usage(format!(
@@ -173,51 +197,17 @@ pub fn previous(current: &Channel) -> Result<BundleRef, Failure> {
         ))
         .hint("specify one with --to"));
     };
-    if let Some(baseline) = baseline_under_approval(current) {
-        return Ok(current.previous().unwrap_or(baseline).clone());
-    }
-    if is_rolling_back(current) {
-        return Ok(live.clone());
-    }
-    let baseline = current.rollout.as_ref().map(|rollout| rollout.from.digest);
-    if started_by(current).is_none()
-        && current.quarantined.iter().any(|one| Some(one.digest) == baseline)
-    {
-        let message = format!(
-            "{} may be the target of a staged rollback that is still running",
-            live.version
-        );
-        return Err(Failure::usage(message).hint(
-            "`cairn rollout promote --all` completes it; specify any other version with --to",
-        ));
-    }
-    if let Some(newest) = unacknowledged_rollback(current) {
-        let further =
-            current.previous().map(|older| format!("; --to {} rolls back further", older.version));
-        let message = format!(
-            "{} was already rolled back to {} automatically: {}",
-            current.channel,
-            live.version,
-            sanitize(&newest.reason)
-        );
-        return Err(Failure::new(Exit::Conflict, message).hint(format!(
-            "nothing was changed; --to {} waits until it is live everywhere{}",
-            live.version,
-            further.unwrap_or_default()
-        )));
-    }
-    earlier_version(current, live)
-}
-
-fn earlier_version(current: &Channel, live: &BundleRef) -> Result<BundleRef, Failure> {
-    current.previous().cloned().ok_or_else(|| match current.quarantined.first() {
+    // A release that began during a staged rollback has a quarantined baseline.
+    let baseline = current.rollout.as_ref().filter(|_| !is_rolling_back(current));
+    let earlier = current.previous().or(baseline.map(|rollout| &rollout.from));
+    earlier.cloned().ok_or_else(|| match current.quarantined.first() {
         Some(one) => Failure::usage(format!(
             "every version before {} was rolled back itself; the last one was {} ({})",
             live.version,
             one.version,
             sanitize(&one.reason)
         ))
-        .hint(format!("to make it live again, specify it: --to {}", one.version)),
+        .hint(format!("to make it live again, specify it: --to {} --override", one.version)),
         None if current.versions.len() > 1 => {
             Failure::usage(format!("{} has no version before {}", current.channel, live.version))
                 .hint("`cairn history` lists the later ones; specify one with --to")
@@ -226,7 +216,10 @@ fn earlier_version(current: &Channel, live: &BundleRef) -> Result<BundleRef, Fai
             "{} has had only {}: there is no version before it",
             current.channel, live.version
         ))
-        .hint("publish and roll out a fix, or disable a rule with `cairn kill RULE --reason TEXT`"),
+        .hint(format!(
+            "publish and roll out a fix, or disable a rule with `cairn kill RULE --channel {} --reason TEXT`",
+            current.channel
+        )),
     })
 }
 
@@ -250,83 +243,187 @@ mod tests {
     use super::*;
     use crate::command::{BRIDGE, WITHDRAWN};
 
-    fn default_target(history: &History, caller: Caller<'_>) -> u8 {
-        rollback_target(&history.current(), &caller, None, None).unwrap().digest.0[0]
-    }
+    const BOB: Caller<'static> = Caller { key: [2; 32], actor: "bob", reason: "down" };
 
-    fn target_from(history: &History, from: &str, to: Option<u8>) -> Result<u8, Exit> {
-        let target = rollback_target(&history.current(), &CALLER, Some(from), to.map(version));
+    fn target(
+        history: &History,
+        caller: Caller<'_>,
+        request: &RollbackRequest<'_>,
+    ) -> Result<u8, Exit> {
+        let target = rollback_target(&history.current(), &caller, request);
         target.map(|target| target.digest.0[0]).map_err(|failure| failure.exit)
     }
 
+    fn plain(history: &History, caller: Caller<'_>) -> Result<u8, Exit> {
+        target(history, caller, &RollbackRequest::default())
+    }
+
+    fn target_from(history: &History, from: &str, to: Option<u8>) -> Result<u8, Exit> {
+        let (from, to) = (Some(from), to.map(version));
+        target(history, CALLER, &RollbackRequest { from, to, ..RollbackRequest::default() })
+    }
+
+    fn toggle_freeze(history: &mut History) {
+        let current = history.current();
+        history.apply(&freeze(&current, !current.frozen).unwrap()).unwrap();
+    }
+
+    /// Releases versions 1 to 4, and then runs a script. A digit is a version, and the letter before it is its change:
+    /// `r` a release, `c` a canary, `b` a rollback, `s` a staged one, and `k` a bridge's change. `F` freezes. The leader
+    /// advances on `A`, rolls back on `R` and withdraws on `W`.
+    fn after(script: &str) -> History {
+        let mut history = History::released(4);
+        for word in script.split_whitespace() {
+            let number = word[1..].parse().unwrap_or(0);
+            match &word[..1] {
+                "r" => history.set(number, ROLLOUT),
+                "c" => history.stage(number, ROLLOUT),
+                "b" => history.set(number, ROLLBACK),
+                "s" => history.stage(number, ROLLBACK),
+                "k" => history.set(number, BRIDGE),
+                "F" => toggle_freeze(&mut history),
+                "A" => history.leader_step(RolloutAction::Advance),
+                "R" => history.leader_step(RolloutAction::RollBack),
+                "W" => history.leader_step(RolloutAction::Withdraw),
+                other => panic!("{other}"),
+            }
+        }
+        history
+    }
+
     #[test]
-    fn only_an_identical_command_after_an_unreported_rollback_is_a_retry() {
-        let mut history = History::released(3);
-        history.set(2, ROLLBACK);
-        history.apply(&freeze(&history.current(), true).unwrap()).unwrap();
-        assert_eq!(default_target(&history, CALLER), 2);
+    fn a_plain_rollback_only_undoes_a_release_however_long_ago_the_last_change_was() {
+        const REFUSED: Result<u8, Exit> = Err(Exit::Conflict);
+        // The script, and the targets for its author and for someone else.
+        for (script, own, other) in [
+            ("", Ok(3), Ok(3)),
+            ("c5", Ok(4), Ok(4)),
+            ("c5 A A", Ok(4), Ok(4)),
+            ("b3", Ok(3), REFUSED),
+            ("b3 b2", Ok(2), REFUSED),
+            ("b1", Ok(1), REFUSED),
+            ("c5 b4", Ok(4), REFUSED),
+            ("c5 R", REFUSED, REFUSED),
+            ("c5 W", REFUSED, REFUSED),
+            ("c5 F R", REFUSED, REFUSED),
+            ("k3", REFUSED, REFUSED),
+            ("c5 k4", REFUSED, REFUSED),
+            // Only the last rollback can be retried.
+            ("b3 c5 R", REFUSED, REFUSED),
+            ("s3 R", REFUSED, REFUSED),
+            // Anyone completes a staged rollback.
+            ("s3", Ok(3), Ok(3)),
+            ("s3 A", Ok(3), Ok(3)),
+            ("s3 A A", Ok(3), REFUSED),
+            // Any release can be rolled back.
+            ("b3 r5", Ok(3), Ok(3)),
+            ("b3 k5", Ok(3), Ok(3)),
+            ("b3 c5", Ok(3), Ok(3)),
+            ("b3 r2", Ok(3), Ok(3)),
+            ("b3 r5 r3", Ok(5), Ok(5)),
+            ("c5 W c5", Ok(4), Ok(4)),
+            ("b2 b3", Ok(1), Ok(1)),
+            ("b2 s3", Ok(1), Ok(1)),
+            ("s1 c5", Ok(4), Ok(4)),
+        ] {
+            let mut history = after(script);
+            for freezes in 0..=6 {
+                let found = (plain(&history, CALLER), plain(&history, BOB));
+                assert_eq!(found, (own, other), "`{script}` and {freezes} freezes");
+                toggle_freeze(&mut history);
+            }
+        }
+    }
+
+    #[test]
+    fn a_retry_has_the_same_key_actor_and_reason() {
+        let history = after("b3");
         for other in [
             Caller { key: [2; 32], ..CALLER },
             Caller { actor: "ops", ..CALLER },
             Caller { reason: "job 42", ..CALLER },
         ] {
-            assert_eq!(
-                (default_target(&history, other), receipt(&history.current(), &other, 0)),
-                (1, None)
-            );
-        }
-        history.receipt = receipt(&history.current(), &CALLER, 0);
-        assert_eq!(default_target(&history, CALLER), 1);
-    }
-
-    #[test]
-    fn a_retry_is_recognized_after_its_first_attempt_has_left_the_chain() {
-        let mut history = History::released(3);
-        history.set(2, ROLLBACK);
-        for frozen in [true, false].repeat(4) {
-            history.apply(&freeze(&history.current(), frozen).unwrap()).unwrap();
-        }
-        assert_eq!(default_target(&history, CALLER), 2);
-        history.receipt = receipt(&history.current(), &CALLER, 0);
-        assert_eq!(default_target(&history, CALLER), 1);
-    }
-
-    #[test]
-    fn a_release_ends_a_retry_but_a_further_rollback_does_not() {
-        for (next, writer, expected) in [(2, BRIDGE, 2), (2, ROLLOUT, 3), (5, ROLLOUT, 3)] {
-            let mut history = History::released(4);
-            history.set(3, ROLLBACK);
-            history.set(next, writer);
-            assert_eq!(default_target(&history, CALLER), expected, "{next} by {writer}");
+            assert_eq!(plain(&history, other), Err(Exit::Conflict), "{other:?}");
         }
     }
 
     #[test]
-    fn a_retry_completes_an_abort_or_a_staged_rollback() {
-        let mut history = History::released(3);
-        history.stage(4, ROLLOUT);
-        history.set(3, ROLLBACK);
-        assert_eq!(abort(&history.current(), &CALLER).unwrap(), version(3));
-        history.receipt = receipt(&history.current(), &CALLER, 0);
-        assert_eq!(abort(&history.current(), &CALLER).unwrap_err().exit, Exit::Usage);
+    fn the_refusal_names_the_rollback_and_the_command_that_goes_further() {
+        let flags = ["--break-glass", "--reason", "too high"].map(str::to_owned);
+        let request = RollbackRequest { break_glass: true, flags: &flags, ..Default::default() };
+        let refusal =
+            |script| rollback_target(&after(script).current(), &BOB, &request).unwrap_err();
+        let failure = refusal("b3");
+        assert_eq!(failure.message, "hunt/prod was already rolled back to 3 by ci: job 41");
+        assert_eq!(
+            failure.hint.unwrap(),
+            "nothing was changed; to quarantine 3 too and go back to 2: \
+             cairn rollback --channel hunt/prod --from 3 --break-glass --reason 'too high'"
+        );
+        assert_eq!(target_from(&after("b3"), "3", None), Ok(2));
+        assert!(refusal("c5 R").message.contains("to 4 by the leader"));
+        assert!(refusal("b1").hint.unwrap().contains("no version before 1"));
+    }
 
-        history.stage(2, ROLLBACK);
-        for _ in 0..2 {
-            history.leader_step(RolloutAction::Advance);
-            assert_eq!(
-                (default_target(&history, CALLER), target_from(&history, "3", None)),
-                (2, Ok(2))
-            );
+    #[test]
+    fn only_its_author_can_repeat_an_abort() {
+        let current = after("c5 b4").current();
+        assert_eq!(abort(&current, &CALLER).unwrap(), version(4));
+        assert_eq!(abort(&current, &BOB).unwrap_err().exit, Exit::Usage);
+    }
+
+    #[test]
+    fn a_quarantined_target_needs_override_except_in_an_abort_or_by_break_glass() {
+        let to = |number| RollbackRequest { to: Some(version(number)), ..Default::default() };
+        for (script, request, expected) in [
+            ("b3", to(4), Err(Exit::Usage)),
+            ("b3 r5", RollbackRequest { from: Some("5"), ..to(4) }, Err(Exit::Usage)),
+            ("c5 R", to(5), Err(Exit::Usage)),
+            ("b3 c5", to(4), Err(Exit::Usage)),
+            ("b3", RollbackRequest { overrides: true, ..to(4) }, Ok(4)),
+            ("b3", RollbackRequest { break_glass: true, ..to(4) }, Ok(4)),
+            ("s3", to(4), Ok(4)),
+            ("s3 c5", to(4), Ok(4)),
+            // These are not quarantined.
+            ("b3", to(3), Ok(3)),
+            ("b3", to(1), Ok(1)),
+            ("b2", to(3), Ok(3)),
+            ("c5 W", to(5), Ok(5)),
+            ("b3 b4 r5", to(4), Ok(4)),
+        ] {
+            assert_eq!(target(&after(script), BOB, &request), expected, "`{script}`: {request:?}");
         }
+        let current = after("b3").current();
+        let request = RollbackRequest { history: &current.chain, ..to(4) };
+        let failure = rollback_target(&current, &BOB, &request).unwrap_err();
+        assert_eq!(failure.message, "4 was rolled back by ci: job 41");
+        assert!(failure.hint.unwrap().ends_with("--channel hunt/prod --from 3 --to 4 --override"));
     }
 
     #[test]
     fn a_reapplied_break_glass_rollback_keeps_its_line_and_its_retry() {
-        let (mut here, mut elsewhere) = (History::released(3), History::released(5));
-        here.apply(&rollback(&here.current(), version(2), None, true).unwrap().unwrap()).unwrap();
-        let again = elsewhere.record.as_ref().unwrap().reapply(&here.record.unwrap().chain[0]);
-        elsewhere.push(&again.unwrap());
-        assert_eq!((elsewhere.line(), default_target(&elsewhere, CALLER)), (vec![1], 2));
+        for concurrent in ["r5", "r2"] {
+            let (mut here, mut elsewhere) = (History::released(3), after(concurrent));
+            let emergency = rollback(&here.current(), version(2), None, true);
+            here.apply(&emergency.unwrap().unwrap()).unwrap();
+            let again = elsewhere.record.as_ref().unwrap().reapply(&here.record.unwrap().chain[0]);
+            elsewhere.push(&again.unwrap());
+            assert_eq!((elsewhere.line(), plain(&elsewhere, CALLER)), (vec![1], Ok(2)));
+            assert_eq!(plain(&elsewhere, BOB), Err(Exit::Conflict));
+        }
+    }
+
+    #[test]
+    fn the_last_rollback_outlasts_a_revoked_record() {
+        for (next, expected) in [(3, Err(Exit::Conflict)), (5, Ok(3))] {
+            let revoked = Channel { revoked: true, ..after("b3").current() };
+            let author = Author { actor: "ann".into(), reason: "new key".into(), time_ms: 0 };
+            let mut history = History::default();
+            history.push(
+                &Change::to(version(next), ROLLOUT).directive(&revoked, &author, None).unwrap(),
+            );
+            assert_eq!(plain(&history, BOB), expected);
+        }
     }
 
     #[test]
@@ -339,7 +436,7 @@ mod tests {
             &Change::to(version(2), BRIDGE).directive(&history.current(), &author, None).unwrap(),
         );
         history.apply(&freeze(&history.current(), true).unwrap()).unwrap();
-        assert_eq!(previous(&history.current()).unwrap_err().exit, Exit::Conflict);
+        assert_eq!(plain(&history, CALLER), Err(Exit::Conflict));
         assert_eq!(target_from(&history, "3", None), Ok(2));
 
         let quarantines = reverted_without_quarantine(&history.current(), "3");
@@ -348,27 +445,6 @@ mod tests {
             is_quarantined(&history.current(), "3")
                 && reverted_without_quarantine(&history.current(), "3").is_none()
         );
-    }
-
-    #[test]
-    fn automatic_rollbacks_are_recognised() {
-        let marked = format!("3 {WITHDRAWN}");
-        for (writer, reason, is_automatic) in [
-            (BRIDGE, marked.as_str(), true),
-            (BRIDGE, "2 is asked for", false),
-            (ROLLBACK, marked.as_str(), false),
-            (cairn_gossip::rollout::CONTROLLER, "a canary failed", true),
-        ] {
-            let mut history = History::released(2);
-            history.stage(3, BRIDGE);
-            let author = Author { actor: "anna".into(), reason: reason.into(), time_ms: 0 };
-            let change = Change::to(version(2), writer);
-            history.push(&change.directive(&history.current(), &author, None).unwrap());
-            let current = history.current();
-            assert_eq!(current.automatic_rollback().is_some(), is_automatic, "{writer}: {reason}");
-            history.set(4, ROLLOUT);
-            assert_eq!(history.current().automatic_rollback(), None);
-        }
     }
 
     #[test]
@@ -382,7 +458,7 @@ mod tests {
         let bridged =
             Directive { format: DELEGATED_FORMAT, ..Directive::decode(&signed.body).unwrap() };
         history.push(&bridged.confirmation(signed, 0).unwrap());
-        assert_eq!(previous(&history.current()).unwrap_err().exit, Exit::Conflict);
+        assert_eq!(plain(&history, BOB), Err(Exit::Conflict));
     }
 
     #[test]

@@ -6,3 +6,4 @@ pub mod key_list;
 pub mod kill;
 pub mod receipt;
 pub mod revocation;
+pub(crate) mod rollbacks;

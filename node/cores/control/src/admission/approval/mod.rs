@@ -12,7 +12,7 @@ use cairn_bundle::trust::Keyring;
 use cairn_gossip::{BundleRef, ChannelRecord, Directive, Rollout};
 use cairn_types::channels::Channel;
 
-use crate::command::line;
+use crate::command::{line, needs_override};
 
 /// Identifies this rule in a refusal, whose code the API shares with others.
 pub const REQUIRED: &str = "requires a second person";
@@ -154,8 +154,11 @@ fn alternatives(state: &Channel, base: Option<&ChannelRecord>) -> String {
         return String::new();
     }
     let targets = rollback_targets(state, base).into_iter().take(3);
-    let mut commands: Vec<_> =
-        targets.map(|one| format!("rollback --to {}", one.version)).collect();
+    let command = |one: BundleRef| {
+        let flag = if needs_override(state, &one).is_some() { " --override" } else { "" };
+        format!("rollback --to {}{flag}", one.version)
+    };
+    let mut commands: Vec<_> = targets.map(command).collect();
     commands.extend(state.rollout.as_ref().map(|_| "rollout pause".to_owned()));
     commands.push("kill RULE".to_owned());
     format!("; no approval is needed for `cairn {}`", commands.join("`, `cairn "))
@@ -171,8 +174,8 @@ mod tests {
     use super::*;
     use crate::command::fixture::{CALLER, History, version};
     use crate::command::{
-        Author, BRIDGE, Change, ROLLBACK, ROLLOUT, abort, delete, freeze, pause, promote, rollback,
-        rollback_target,
+        Author, BRIDGE, Change, ROLLBACK, ROLLOUT, RollbackRequest, abort, delete, freeze, pause,
+        promote, rollback, rollback_target,
     };
 
     fn next(history: &History, change: &Change) -> Directive {
@@ -254,8 +257,9 @@ mod tests {
         let number = |version: &BundleRef| usize::from(version.digest.0[0]);
         let (live, stable) = (number(&state.versions[0]), number(&state.stable_versions()[0]));
         let back = |target| rollback(&state, target, None, false).unwrap();
+        let plain = RollbackRequest::default();
         let mut commands = vec![
-            ("rollback", rollback_target(&state, &CALLER, None, None).ok().and_then(back)),
+            ("rollback", rollback_target(&state, &CALLER, &plain).ok().and_then(back)),
             ("rollback", crate::command::previous(&state).ok().and_then(back)),
             ("abort", abort(&state, &CALLER).ok().and_then(back)),
             ("pause", pause(&state, true).ok()),
@@ -291,7 +295,7 @@ mod tests {
             model[live].is_rolled_back |= change.writer == ROLLBACK && live == stable;
             model[target].is_rolled_back = false;
             if depth > 1 {
-                let mut next = History { record: history.record.clone(), receipt: None };
+                let mut next = History { record: history.record.clone() };
                 next.push(&directive);
                 explore(&next, model, &path, depth - 1);
             }
