@@ -301,7 +301,7 @@ async fn rollout_continues_after_leader_dies() -> Result<()> {
     let status = fleet.cli(1)?.ok("status").await?;
     ensure!(status.contains(&format!("{CHANNEL} is frozen")), "{status}");
     fleet.cli(0)?.exits(exit::CONFLICT, "rollout 1.2.0 --override --reason no").await?;
-    fleet.cli(1)?.ok(&["rollback", "--reason", "still works"]).await?;
+    fleet.cli(1)?.ok(&["rollback", "--from", "1.1.0", "--reason", "still works"]).await?;
     await_live(&fleet, "1.0.0").await?;
     let history = history(&fleet).await?;
     let generations = history["generations"].as_array().context("generations")?;

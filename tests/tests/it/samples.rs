@@ -221,7 +221,7 @@ async fn check_operator_files(fleet: &Fleet, expected: &Expected) -> Result<()> 
 /// Checks the revocation, the quarantine and the content of the oldest version. The keys are in `folder`.
 async fn check_decisions_hold(fleet: &Fleet, folder: &str) -> Result<()> {
     let cli = |keys| fleet.cli(0).map(|cli| cli.channel(PROD).keys(format!("{folder}{keys}")));
-    let refusal = cli("alice")?.stderr(exit::USAGE, "rollback --reason test").await?;
+    let refusal = cli("alice")?.stderr(exit::USAGE, "rollback --to 1.0.0 --reason test").await?;
     assert_contains(&refusal, &["revoked"])?;
     let refusal = cli("keys")?.stderr(exit::USAGE, "rollout 1.4.0 --reason test").await?;
     assert_contains(&refusal, &["--override"])?;

@@ -199,8 +199,7 @@ fn the_past_has_the_version_and_the_kills_that_a_game_had() {
                 line.push(format!("1.0.{step}"));
             }
             1 if line.len() > 1 => {
-                cli.ok("rollback --reason wrong");
-                line.pop();
+                cli.ok(&format!("rollback --from {} --reason wrong", line.pop().unwrap()));
             }
             _ => {
                 is_killed = !is_killed;

@@ -107,7 +107,7 @@ async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
     bob.ok("rollout promote --all --reason test").await?;
     let reason = "alice published 2.0.0, and cannot also release it; \
                   no approval is needed for `cairn rollback --to 1.0.0`";
-    refused(&alice, "rollback --to 2.0.0", reason).await?;
+    refused(&alice, "rollback --to 2.0.0 --override", reason).await?;
     alice.ok("rollback --to 1.0.0 --reason test").await?;
     cluster.assert_live(PROD, "1.0.0").await
 }

@@ -170,7 +170,8 @@ async fn a_revoked_publisher_blocks_releases_but_not_rollbacks() -> Result<()> {
     cluster.await_live(PROD, "3.0.0").await?;
     cluster.await_convergence().await?;
     for (keys, version) in [("keys", "2.0.0"), ("bridge", "1.0.0")] {
-        let printed = cluster.cli(0)?.keys(keys).stderr(0, "rollback --reason test").await?;
+        let rollback = format!("rollback --to {version} --reason test");
+        let printed = cluster.cli(0)?.keys(keys).stderr(0, &rollback).await?;
         ensure!(printed.contains(&format!("{version} was published by `leaver`")), "{printed}");
         cluster.assert_live(PROD, version).await?;
     }

@@ -1,6 +1,6 @@
-//! `cairn rollback` reaches the intended version, and a retry does not roll back twice.
+//! `cairn rollback` reaches the intended version, and only a deliberate command rolls back twice.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use cairn_harness::signal::{self, Signal};
 use cairn_harness::slot;
 
@@ -65,21 +65,62 @@ async fn rollback_abandons_later_versions_and_freeze_allows_only_rollbacks() -> 
     let _slot = slot::take();
     let cluster = cluster_with_releases(1, 4).await?;
     let cli = cluster.cli(0)?;
-    cli.ok("rollback --from 4.0.0 --to 2.0.0 --reason test").await?;
+    cli.ok("rollback --from 4.0.0 --to 2.0.0 --reason crashes --actor ann").await?;
     assert_no_change(&cluster, exit::OK, "rollback --from 4.0.0 --reason test").await?;
     assert_no_change(&cluster, exit::CONFLICT, "rollback --from 1.0.0 --reason test").await?;
     cli.ok("rollback --from 3.0.0 --reason test").await?;
     find(&cluster.record(PROD).await?["quarantined"], "version", "3.0.0")?;
 
     cli.ok("rollout freeze --reason test").await?;
-    assert_no_change(&cluster, exit::CONFLICT, "rollback --to 3.0.0 --reason test").await?;
-    cli.ok("rollback --reason test").await?;
+    assert_no_change(&cluster, exit::CONFLICT, "rollback --to 3.0.0 --override --reason test")
+        .await?;
+    cli.ok("rollback --from 2.0.0 --reason test").await?;
     cluster.assert_live(PROD, "1.0.0").await?;
 
     cli.ok("rollout unfreeze --reason test").await?;
-    let forward = cli.run("rollback --to 3.0.0 --reason test").await?.try_exits(exit::OK)?;
-    assert_contains(&forward.stderr, &["warning", "forward"])?;
-    cluster.assert_live(PROD, "3.0.0").await
+    let refusal = cli.stderr(exit::USAGE, "rollback --to 4.0.0 --reason alarm").await?;
+    assert_contains(&refusal, &["4.0.0 was rolled back by ann: crashes"])?;
+    cluster.assert_live(PROD, "1.0.0").await?;
+    let forward = cli.stderr(exit::OK, printed_command(&refusal)?).await?;
+    assert_contains(&forward, &["warning", "forward"])?;
+    cluster.assert_live(PROD, "4.0.0").await?;
+    cli.ok("rollback --to 1.0.0 --break-glass --reason test").await?;
+    cluster.assert_live(PROD, "1.0.0").await
+}
+
+/// Returns the arguments of the command that ends a refusal.
+fn printed_command(refusal: &str) -> Result<&str> {
+    Ok(refusal.trim_end().rsplit_once(": cairn ").context(refusal.to_owned())?.1)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn two_people_who_answer_one_alert_roll_back_once() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_releases(1, 3).await?;
+    let cli = cluster.cli(0)?;
+    let [ann, bob] =
+        ["ann", "bob"].map(|actor| format!("rollback --reason crashes --actor {actor}"));
+    let (first, second) = tokio::try_join!(cli.run(&ann), cli.run(&bob))?;
+    let (winner, loser, refusal) = match (first.code(), second.code()) {
+        (Some(exit::OK), Some(exit::CONFLICT)) => (ann, bob, second.stderr),
+        (Some(exit::CONFLICT), Some(exit::OK)) => (bob, ann, first.stderr),
+        _ => bail!("{first}\n{second}"),
+    };
+    assert_contains(&refusal, &["already rolled back to 2.0.0 by", ": crashes"])?;
+
+    // The rollback leaves the chain.
+    for command in ["freeze", "unfreeze"].repeat(2) {
+        cli.ok(&format!("rollout {command} --reason test")).await?;
+    }
+    assert_no_change(&cluster, exit::OK, &winner).await?;
+    assert_no_change(&cluster, exit::CONFLICT, &loser).await?;
+    assert_no_change(&cluster, exit::CONFLICT, &format!("{loser} --break-glass")).await?;
+
+    cli.ok(printed_command(&refusal)?).await?;
+    cluster.assert_live(PROD, "1.0.0").await?;
+    cluster.release(PROD, "4.0.0").await?;
+    cli.ok(&loser).await?;
+    cluster.assert_live(PROD, "1.0.0").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -110,31 +151,22 @@ async fn interrupt(cluster: &Cluster, command: &str, target: &str) -> Result<()>
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn retry_completes_rollback_but_second_rollback_goes_further() -> Result<()> {
+async fn a_retry_waits_for_an_interrupted_rollback() -> Result<()> {
     let _slot = slot::take();
-    let mut cluster = cluster_with_releases(2, 4).await?;
-    cluster.start_canary(1, "5.0.0").await?;
-    for (command, retried_at, target) in [
-        ("rollout abort --reason test", 0, "4.0.0"),
-        ("rollback --reason test", 0, "3.0.0"),
-        ("rollback --break-glass --reason test", 1, "2.0.0"),
+    let cluster = cluster_with_releases(2, 1).await?;
+    cluster.start_canary(1, "2.0.0").await?;
+    for (command, retried_at) in [
+        ("rollout abort --reason test", 0),
+        ("rollback --reason test", 0),
+        ("rollback --break-glass --reason test", 1),
     ] {
-        interrupt(&cluster, command, target).await?;
+        if command.starts_with("rollback") {
+            cluster.cli(0)?.ok("rollout 2.0.0 --from 1.0.0 --override --reason test").await?;
+        }
+        interrupt(&cluster, command, "1.0.0").await?;
         cluster.cli(retried_at)?.ok(command).await?;
-        cluster.assert_live(PROD, target).await?;
+        cluster.assert_live(PROD, "1.0.0").await?;
     }
-
-    // The rollback receipt must be replicated to the other node and persisted.
-    eventually(async || {
-        let record = cluster.record(PROD).await?;
-        ensure!(record["rollbacks"][0]["reported"] == true, "{record}");
-        Ok(())
-    })
-    .await?;
-    cluster.stop(1).await?;
-    cluster.stop(0).await?;
-    cluster.start(0).await?;
-    ensure!(cluster.record(PROD).await?["rollbacks"][0]["reported"] == true);
     Ok(())
 }
 

@@ -120,7 +120,7 @@ async fn switching_between_two_large_versions_keeps_both_in_etcd() -> Result<()>
     }
     await_usage(&cluster, 0, 1, 1).await?;
     for (version, publish) in [&old, &new, &old] {
-        cli.ok(&format!("rollback --to {version} --reason test")).await?;
+        cli.ok(&format!("rollback --to {version} --override --reason test")).await?;
         // Publishing waits for a content sync with etcd.
         cli.ok(publish).await?;
         ensure!(

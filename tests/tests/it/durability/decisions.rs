@@ -112,7 +112,9 @@ impl Decisions {
 
 /// Rolls back, which must make `version` live with `pay` still killed.
 pub(super) async fn roll_back(cluster: &Cluster, version: &str) -> Result<()> {
-    cluster.cli(0)?.ok("rollback --reason test").await?;
+    let record = cluster.record(PROD).await?;
+    let live = record["version"].as_str().unwrap_or_default();
+    cluster.cli(0)?.ok(&format!("rollback --from {live} --reason test")).await?;
     cluster.assert_live(PROD, version).await?;
     for agent in cluster.running() {
         let fired = cluster.fired_rules(agent).await?;

@@ -41,9 +41,10 @@ async fn archive_of_0_3_0_restores_a_fleet() -> Result<()> {
         "kills": cli.json("kill").await?["kills"],
     });
     assert_includes(&found, &expected)?;
-    let error = cli.keys("alice").stderr(exit::USAGE, "rollback --reason test").await?;
+    let error =
+        cli.keys("alice").stderr(exit::USAGE, "rollback --from 1.3.0 --reason test").await?;
     assert_contains(&error, &["revoked"])?;
-    cli.ok("rollback --reason test").await?;
+    cli.ok("rollback --from 1.3.0 --reason test").await?;
     cluster.release(PROD, "1.5.0").await?;
     // A record that this binary cannot read would be a problem in the status.
     cluster.await_unblocked(0).await?;

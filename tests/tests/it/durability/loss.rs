@@ -71,11 +71,6 @@ async fn fleet_refills_an_emptied_etcd_and_then_survives_the_loss_of_every_disk(
     .await?;
     decided.await_restored(&cluster).await?;
     decisions::roll_back(&cluster, "5.0.0").await?;
-    eventually(async || {
-        ensure!(!cluster.etcd_entries("/cairn/v2/notice-receipt/").await?.is_empty(), "no receipt");
-        Ok(())
-    })
-    .await?;
     let decided = Decisions::read_when_durable(&cluster).await?;
 
     cluster.lose_all_disks().await?;

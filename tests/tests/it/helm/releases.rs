@@ -81,7 +81,10 @@ async fn check_recovery(helm: Helm) -> Result<()> {
     env.cluster.etcd.thaw()?;
     env.apply("helm upgrade after its etcd hung", env.release(new), new).await?;
     env.cluster.kill_server().await?;
-    env.fleet.cli(0)?.ok(&["rollback", "--to", old, "--reason", "Kubernetes is down"]).await?;
+    env.fleet
+        .cli(0)?
+        .ok(&["rollback", "--to", old, "--override", "--reason", "Kubernetes is down"])
+        .await?;
     env.await_live(old).await?;
     env.cluster.start_server().await?;
     env.apply("helm rollback after a restart", env.helm(&["rollback", "rules"]), old).await?;

@@ -5,6 +5,7 @@ use cairn_harness::slot;
 use serde_json::Value;
 
 use super::cluster::{Cluster, HOSTS, Release, Via};
+use crate::control::fixture::exit;
 
 const OLD: Via = Via { cli: Release::Old, host: 0 };
 const CURRENT: Via = Via { cli: Release::Current, host: 0 };
@@ -58,7 +59,17 @@ async fn upgraded_fleet_survives_loss_of_all_disks() -> Result<()> {
     let refused = cluster.cli(CURRENT)?.run("rollback --reason test --keys leaked").await?;
     ensure!(!refused.status.success() && refused.stderr.contains("revoked"), "{refused}");
     cluster.change(CURRENT, "rollback").await?;
-    cluster.all_serve("1.0.5").await
+    cluster.all_serve("1.0.5").await?;
+
+    // The previous CLI goes further with an identical command, once the agent has its receipt.
+    let old_cli = cluster.cli(OLD)?;
+    for version in ["1.0.4", "1.0.3"] {
+        old_cli.ok("rollback --reason further").await?;
+        cluster.all_serve(version).await?;
+    }
+    cluster.cli(CURRENT)?.exits(exit::CONFLICT, "rollback --reason test").await?;
+    cluster.cli(CURRENT)?.ok("rollback --reason further").await?;
+    cluster.all_serve("1.0.3").await
 }
 
 /// The generations of the channel, newest first, by the digests of their directives.

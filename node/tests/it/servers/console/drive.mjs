@@ -163,6 +163,9 @@ await look("back");
 await page.keyboard.press("Enter");
 await page.locator("#acts :focus", { hasText: "Roll back" }).waitFor();
 await open("Roll back to 0.0.1");
+// The leader has just rolled back, so going further takes a confirmation.
+await tabTo("further");
+await page.keyboard.press("Space");
 // The reason contains markup, which must be shown as text.
 await send(SCRIPT);
 await says(/all 20 nodes serve 0\.0\.1/);
