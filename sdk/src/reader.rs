@@ -297,6 +297,16 @@ impl Reader {
         is_changed
     }
 
+    /// Declares whether the wrapper will call [`Reader::follow_streams`] before the next evaluation or read. A service
+    /// with only streams open is then not stuck on a version that it merely has not needed yet.
+    #[doc(hidden)]
+    #[inline]
+    pub fn set_follows_streams(&self, follows: bool) {
+        if self.pinned.is_none() {
+            self.progress.follows_streams.store(follows, Ordering::Relaxed);
+        }
+    }
+
     /// Like [`Reader::tick`], but never fails. If a version or a kill switch cannot be loaded, the game keeps its
     /// rules, while the background thread logs the cause to standard error, tells the agent and retries.
     #[inline]

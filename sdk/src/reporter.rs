@@ -3,6 +3,7 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -259,20 +260,24 @@ impl Reporter {
         });
         let digest = self.state.game.digest;
         let is_outdated = self.loaded.as_ref().is_some_and(|loaded| loaded.version != digest);
-        // A pin keeps its version on purpose, and shares its meter.
-        let is_used = self.pins.is_empty() && batches.iter().any(|batch| batch.digest == digest);
+        // A pin keeps its version on purpose.
+        let must_update =
+            is_outdated && self.pins.is_empty() && !self.progress.follows_streams.load(Relaxed);
         self.pins.retain(|(_, token)| Arc::strong_count(token) > 1);
         if self.is_counting {
             let frames = self.progress.take();
             #[expect(clippy::disallowed_methods, reason = "a request is overdue in real time")]
             let taken = self.progress.with_requests(|all| {
-                all.note_version(is_outdated, is_used);
-                all.take(frames, Instant::now())
+                let is_stalled = must_update && all.is_unattended(frames);
+                (is_stalled, all.take(frames, is_stalled, Instant::now()))
             });
-            let (count, requests) = taken.unwrap_or((frames, Default::default()));
+            let (is_stalled, (count, requests)) =
+                taken.unwrap_or((false, (frames, Default::default())));
             let mut last = batches.pop().unwrap_or_default();
             last.counts.extend(requests.counts());
             last.counts.extend(self.pins.iter().rev().take(PINS_MAX).map(|(pin, _)| pin.clone()));
+            let stalled = Count { kind: Count::STALLED, name: String::new(), count: 1 };
+            last.counts.extend(is_stalled.then_some(stalled));
             last.counts.push(Count { kind: Count::ACTIVITY, name: String::new(), count });
             batches.push(last);
         }

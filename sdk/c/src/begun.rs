@@ -110,7 +110,9 @@ pub unsafe extern "C" fn cairn_begin(
 pub unsafe extern "C" fn cairn_end(rules: *mut cairn_rules) -> cairn_status {
     call(|| {
         // SAFETY: The handle is open or null.
-        unsafe { handle(rules) }?.begun.end();
+        let mut rules = unsafe { handle(rules) }?;
+        rules.begun.end();
+        rules.declare_following();
         Ok(())
     })
 }

@@ -79,6 +79,7 @@ impl Rules {
             callers: Callers::default(),
         };
         rules.callers.enter();
+        rules.declare_following();
         Ok(rules)
     }
 
@@ -90,6 +91,7 @@ impl Rules {
         (self.version, self.has_pinned) = (self.reader.pin(), false);
         self.left_versions.clear();
         self.reset();
+        self.declare_following();
         true
     }
 
@@ -97,12 +99,19 @@ impl Rules {
     /// request, so nothing changes while it may hold anything that must agree with the results.
     #[inline]
     pub(crate) fn follow_streams(&mut self) {
-        let is_held = self.begun.is_begun() || self.has_pinned;
-        if !is_held && self.left_versions.len() < LEFT_VERSIONS_MAX && self.reader.follow_streams()
-        {
+        if self.declare_following() && self.reader.follow_streams() {
             self.left_versions.push(std::mem::replace(&mut self.version, self.reader.pin()));
             self.reset();
         }
+    }
+
+    /// Returns whether [`Rules::follow_streams`] may change the version, and declares that to the reader.
+    #[inline]
+    pub(crate) fn declare_following(&self) -> bool {
+        let is_held = self.begun.is_begun() || self.has_pinned;
+        let follows = !is_held && self.left_versions.len() < LEFT_VERSIONS_MAX;
+        self.reader.set_follows_streams(follows);
+        follows
     }
 
     /// Discards the state of the previous version.
@@ -172,6 +181,7 @@ impl Rules {
     pub(crate) fn pin(&mut self) -> Arc<Version> {
         self.follow_streams();
         self.has_pinned = true;
+        self.declare_following();
         Arc::clone(&self.version)
     }
 

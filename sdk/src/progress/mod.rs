@@ -17,6 +17,8 @@ pub(crate) struct Progress {
     requests: Mutex<Requests>,
     /// Whether any request has been long-lived. It spares all other games a lock in each evaluation.
     pub(crate) has_streamed: AtomicBool,
+    /// Whether a wrapper updates a service with only streams open before its next evaluation or read.
+    pub(crate) follows_streams: AtomicBool,
 }
 
 impl Progress {

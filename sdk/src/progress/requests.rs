@@ -16,9 +16,6 @@ use crate::report::{Activity, RequestCounters as Counters};
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time without progress after which an agent takes a game for hung.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// The number of reports in which a stream may still use a version that a loaded one replaces. The first counts the
-/// uses before the load, and the second those that were under way.
-const OUTDATED_REPORTS_MAX: u8 = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Service {
@@ -45,10 +42,6 @@ pub(crate) struct Requests {
     pub(crate) counts: Counters,
     /// Whether one has ended in time since then.
     has_progressed: bool,
-    /// The number of consecutive reports with only streams open, and a version that a loaded one replaces.
-    outdated_reports: u8,
-    /// Whether those streams have kept using that version. The service is then not idle, so the agent finds it stuck.
-    is_lagging: bool,
 }
 
 impl Requests {
@@ -69,14 +62,9 @@ impl Requests {
             && self.open.values().all(|open| open.is_long_lived)
     }
 
-    /// Records, once per report, whether a loaded version waits for the game, and whether the game has used its own.
-    pub(crate) fn note_version(&mut self, is_outdated: bool, is_used: bool) {
-        if is_outdated && self.has_only_streams() {
-            self.outdated_reports = self.outdated_reports.saturating_add(1);
-            self.is_lagging |= is_used && self.outdated_reports > OUTDATED_REPORTS_MAX;
-        } else {
-            (self.outdated_reports, self.is_lagging) = (0, false);
-        }
+    /// Returns whether only streams are open, and the game has neither updated since the last report nor declared itself idle.
+    pub(crate) fn is_unattended(&self, frames: u32) -> bool {
+        frames == Activity::Quiet as u32 && self.has_only_streams()
     }
 
     fn begin(&mut self, now: Instant) -> u64 {
@@ -106,8 +94,9 @@ impl Requests {
         }
     }
 
-    /// Returns the activity to report in place of that of the `frames`, and the counts.
-    pub(crate) fn take(&mut self, frames: u32, now: Instant) -> (u32, Counters) {
+    /// Returns the activity to report in place of that of the `frames`, and the counts. A service that `is_stalled`
+    /// on a replaced version is not idle, so that the agent finds it stuck.
+    pub(crate) fn take(&mut self, frames: u32, is_stalled: bool, now: Instant) -> (u32, Counters) {
         let mut activity = frames;
         if let Some(Service { timeout, has_frames }) = self.service {
             let mut is_stalling = false;
@@ -121,13 +110,11 @@ impl Requests {
                 is_stalling |= age + SILENCE_MAX >= timeout;
             }
             let has_progressed = std::mem::take(&mut self.has_progressed);
-            // A game that has declared itself idle is never stuck.
-            let is_lagging = self.is_lagging && frames != Activity::Idle as u32;
             activity = match frames {
                 _ if frames > Activity::Idle as u32 => frames,
                 _ if is_stalling && !has_progressed => Activity::Quiet as u32,
                 _ if has_frames => frames,
-                _ if has_progressed || is_lagging => Activity::Active as u32,
+                _ if has_progressed || is_stalled => Activity::Active as u32,
                 _ => Activity::Idle as u32,
             };
         }
@@ -215,7 +202,7 @@ mod tests {
                      frames: Activity,
                      expected: Activity,
                      counts: [u32; 3]| {
-            let (activity, taken) = all.take(frames as u32, at(second));
+            let (activity, taken) = all.take(frames as u32, false, at(second));
             assert_eq!((activity, &taken.0[..3]), (expected as u32, &counts[..]), "{second}");
             let timed: u32 = taken.0[Counters::bucket_of(Duration::ZERO)..].iter().sum();
             assert_eq!(timed + taken.0[Counters::LONG_LIVED], counts[1] + counts[2], "{second}");
@@ -245,32 +232,18 @@ mod tests {
     }
 
     #[test]
-    fn streams_are_active_from_a_late_use_of_an_outdated_version_until_it_is_replaced() {
+    fn only_streams_that_neither_update_nor_are_idle_are_unattended() {
         let (mut all, now) = (Requests::default(), Instant::now());
         all.service();
+        assert!(!all.is_unattended(Quiet as u32), "no request is open");
         let stream = all.begin(now);
         all.open.get_mut(&stream).unwrap().is_long_lived = true;
-        let report = |all: &mut Requests, is_outdated, is_used| {
-            all.note_version(is_outdated, is_used);
-            Activity::from_code(all.take(Quiet as u32, now).0).unwrap()
-        };
-        for (is_outdated, is_used, expected) in [
-            (false, true, Idle),
-            (true, true, Idle),
-            (true, true, Idle),
-            (true, false, Idle),
-            (true, true, Active),
-            (true, false, Active),
-            (false, true, Idle),
-            (true, true, Idle),
-            (true, true, Idle),
-            (true, true, Active),
-        ] {
-            assert_eq!(report(&mut all, is_outdated, is_used), expected);
-        }
-        assert_eq!(all.take(Idle as u32, now).0, Idle as u32);
-        all.end(stream, true, None, now);
-        assert_eq!([(); 2].map(|()| report(&mut all, true, true)), [Active, Idle]);
+        let unattended = [Quiet, Active, Idle].map(|frames| all.is_unattended(frames as u32));
+        assert_eq!(unattended, [true, false, false]);
+        let activities = [false, true].map(|is_stalled| all.take(Quiet as u32, is_stalled, now).0);
+        assert_eq!(activities, [Idle as u32, Active as u32]);
+        all.begin(now);
+        assert!(!all.is_unattended(Quiet as u32), "an ordinary request has updated");
     }
 
     #[test]

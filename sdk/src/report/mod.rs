@@ -112,6 +112,8 @@ impl Count {
     pub const REQUESTS: u8 = 11;
     /// A [use](cairn_bundle::inputs::calls) of the version. A read is repeated for as long as the game has the version.
     pub const USE: u8 = 12;
+    /// See [`Report::is_stalled`].
+    pub const STALLED: u8 = 13;
 
     pub(crate) fn pin(digest: Digest, version: &str) -> Count {
         Count { kind: Count::PIN, name: format!("{digest} {version:.64}"), count: 1 }
@@ -226,6 +228,13 @@ impl Report {
     pub fn activity(&self) -> Option<Activity> {
         let stated = self.batch.counts.iter().rfind(|one| one.kind == Count::ACTIVITY)?;
         Activity::from_code(stated.count)
+    }
+
+    /// Whether a loaded version waits for a service that has only streams open, and does not update. Each frame
+    /// with an activity states it.
+    #[must_use]
+    pub fn is_stalled(&self) -> bool {
+        self.batch.counts.iter().any(|one| one.kind == Count::STALLED)
     }
 
     /// The requests since the previous report.

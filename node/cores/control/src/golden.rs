@@ -302,11 +302,20 @@ fn report_with_freezes_and_downloads() {
 #[test]
 fn report_with_games_that_lack_something() {
     let [without_kills, fault, missed_override] = ["a", "b", "c"].map(|text| Some(text.into()));
-    let one = cairn_games::Loading { is_awaited: true, without_kills, fault, missed_override };
-    let report =
-        Report { level: 7, loading: [("hunt/prod".into(), one)].into(), ..Report::default() };
-    let bytes = golden("report-loading.bin", &report.clone().encode(false));
-    assert_eq!(Report::decode(&bytes), Some(report));
+    let one = cairn_games::Loading {
+        is_awaited: true,
+        without_kills,
+        fault,
+        missed_override,
+        ..Default::default()
+    };
+    let stuck = cairn_games::Loading { has_version: true, stuck: Some("d".into()), ..one.clone() };
+    for (name, one) in [("report-loading.bin", one), ("report-stuck.bin", stuck)] {
+        let report =
+            Report { level: 7, loading: [("hunt/prod".into(), one)].into(), ..Report::default() };
+        let bytes = golden(name, &report.clone().encode(false));
+        assert_eq!(Report::decode(&bytes), Some(report));
+    }
 }
 
 #[test]

@@ -10,6 +10,12 @@ pub struct ReaderState {
     pub since_change: Duration,
     pub lacks_version: bool,
     pub lacks_kills: bool,
+    /// The version that its game still uses instead of the live one, unless it is idle or has pins.
+    pub held_version: Option<String>,
+    /// The time since its process last made progress; zero if that is idle, or reports no progress.
+    pub quiet_for: Duration,
+    /// Whether it has only streams open, so that nothing makes its game take the version that it has loaded.
+    pub is_stalled: bool,
     /// The reason why its last attempt to load them failed.
     pub fault: Option<String>,
     /// A parameter whose override for this host it misses, because it gave no zone or shard.

@@ -127,7 +127,9 @@ impl Report {
         });
         let drift = self.deviations.iter_mut().filter_map(|one| one.drift.as_mut());
         let games = self.loading.values_mut().flat_map(|one| {
-            one.without_kills.iter_mut().chain(&mut one.fault).chain(&mut one.missed_override)
+            [&mut one.without_kills, &mut one.fault, &mut one.missed_override, &mut one.stuck]
+                .into_iter()
+                .flatten()
         });
         let long = coded.chain(drift.chain(games).map(|text| (text, output_chars_max)));
         for (reason, chars_max) in long.chain(others.into_iter().map(|reason| (reason, chars_max)))

@@ -39,6 +39,9 @@ fn entries(report: &mut Report, visitor: &mut impl Visitor<Tag>) {
     visitor.field(20, &mut report.expiring_certificates);
     visitor.field(21, &mut report.holds_cursors);
     visitor.field(22, &mut report.omissions);
+    let mut loading = Vec::from_iter(report.loading.values_mut());
+    visitor.sparse_column(23, &mut loading, |loading| &mut loading.has_version);
+    visitor.sparse_column(24, &mut loading, |loading| &mut loading.stuck);
     visitor.sparse_column(25, &mut report.games, |health| &mut health.has_lost_program);
 }
 

@@ -6,7 +6,7 @@ use cairn_types::reader::ReaderState;
 use cairn_types::text::name_list;
 use serde::{Deserialize, Serialize};
 
-use crate::timing::LOAD_WAIT;
+use crate::timing::{LOAD_WAIT, SILENCE_TIMEOUT};
 
 /// The shortfalls of one channel's games on a node. Part of the status report, so its fields are a wire format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,12 @@ pub struct Loading {
     pub fault: Option<String>,
     /// Describes the games that miss an override for their host.
     pub missed_override: Option<String>,
+    /// The games with a `fault` all have the live version. Encoded separately, like `stuck`.
+    #[serde(skip)]
+    pub has_version: bool,
+    /// Describes the games that hold another version, and are hung or have only streams open.
+    #[serde(skip)]
+    pub stuck: Option<String>,
 }
 
 impl Loading {
@@ -29,9 +35,18 @@ impl Loading {
             one.since_change < LOAD_WAIT
                 && (one.lacks_version || one.lacks_kills || one.fault.is_some())
         };
-        let unconfirmed = |one: &ReaderState| {
-            (one.lacks_kills && is_awaited(one)).then(|| "not confirmed yet".to_owned())
+        let is_hung = |one: &ReaderState| one.quiet_for >= SILENCE_TIMEOUT;
+        let unconfirmed = |one: &ReaderState| match one.lacks_kills {
+            true if is_awaited(one) => Some("not confirmed yet".to_owned()),
+            true if is_hung(one) => Some("hung".to_owned()),
+            _ => None,
         };
+        let stuck = |one: &ReaderState| match one.held_version.as_ref()? {
+            version if is_hung(one) => Some(format!("hung on {version}")),
+            version if one.is_stalled => Some(format!("only streams are open, on {version}")),
+            _ => None,
+        };
+        let faulty = || readers.iter().filter(|one| one.fault.is_some());
         let loading = Loading {
             is_awaited: readers.iter().any(is_awaited),
             without_kills: describe(readers, |one| one.fault.clone().filter(|_| one.lacks_kills))
@@ -40,6 +55,8 @@ impl Loading {
             missed_override: describe(readers, |one| {
                 Some(format!("parameter {}", one.missed_override.as_ref()?))
             }),
+            has_version: faulty().next().is_some() && faulty().all(|one| !one.lacks_version),
+            stuck: describe(readers, stuck),
         };
         (loading != Loading::default()).then_some(loading)
     }
@@ -80,6 +97,46 @@ mod tests {
             let loading = Loading::of(&[one.clone(), one.clone()]).unwrap_or_default();
             assert_eq!((loading.is_awaited, loading.without_kills.as_deref()), expected, "{one:?}");
             assert_eq!(loading.fault.is_some(), one.fault.is_some());
+        }
+    }
+
+    #[test]
+    fn a_game_that_holds_another_version_is_stuck_if_it_is_hung_or_stalled() {
+        let (brief, long) = (SILENCE_TIMEOUT / 2, SILENCE_TIMEOUT);
+        for (held, quiet_for, is_stalled, lacks_kills, expected) in [
+            (Some("2.0.0"), brief, false, true, (None, None)),
+            (Some("2.0.0"), long, false, false, (Some("w: hung on 2.0.0"), None)),
+            (Some("2.0.0"), brief, true, false, (Some("w: only streams are open, on 2.0.0"), None)),
+            (None, long, true, false, (None, None)),
+            (None, long, false, true, (None, Some("w: hung"))),
+        ] {
+            let one = ReaderState {
+                program: "w".to_owned(),
+                since_change: LOAD_WAIT,
+                held_version: held.map(str::to_owned),
+                quiet_for,
+                is_stalled,
+                lacks_kills,
+                ..Default::default()
+            };
+            let Loading { stuck, without_kills, .. } = Loading::of(&[one]).unwrap_or_default();
+            assert_eq!((stuck.as_deref(), without_kills.as_deref()), expected);
+        }
+    }
+
+    #[test]
+    fn a_fault_spares_the_version_only_if_every_such_game_has_it() {
+        let reader = |has_fault: bool, lacks_version| ReaderState {
+            fault: has_fault.then(|| "denied".to_owned()),
+            lacks_version,
+            ..Default::default()
+        };
+        for (readers, expected) in [
+            ([reader(true, false), reader(false, true)], true),
+            ([reader(true, false), reader(true, true)], false),
+            ([reader(false, false), reader(false, true)], false),
+        ] {
+            assert_eq!(Loading::of(&readers).unwrap_or_default().has_version, expected);
         }
     }
 }

@@ -8,6 +8,7 @@ use cairn_sdk::report::Activity;
 use cairn_types::liveness::{Lag, Liveness, Server, ServerState};
 
 use super::LiveTable;
+use super::usage::Game;
 
 /// Number of ended runs that are kept, and the time for which they are. Snapshots are taken every few seconds.
 const ENDED_MAX: usize = 256;
@@ -231,13 +232,38 @@ impl LivenessTracker {
         (!self.readers.is_empty() && !others.any(is_current)).then_some(lag)
     }
 
-    /// A process progresses if any of its readers does: a worker thread may have nothing to do.
-    fn snapshot(&self, now: Instant) -> Liveness {
+    /// Returns each process's last progress, which is that of any of its readers: a worker thread may have nothing to do.
+    fn progress(&self) -> BTreeMap<Process, Option<Instant>> {
         let mut progress: BTreeMap<Process, Option<Instant>> = BTreeMap::new();
         for reader in self.readers.values() {
             let latest = progress.entry(reader.process).or_default();
             *latest = reader.progressed_at.max(*latest);
         }
+        progress
+    }
+
+    /// Returns the time since the process of each connection last made progress, unless it is idle.
+    pub(super) fn quiet_times(&self, now: Instant) -> BTreeMap<u64, Duration> {
+        let progress = self.progress();
+        let quiet_for =
+            |reader: &Reader| Some(now.duration_since((*progress.get(&reader.process)?)?));
+        self.readers.iter().filter_map(|(id, reader)| Some((*id, quiet_for(reader)?))).collect()
+    }
+
+    /// Returns the name of the version that a connection's game uses instead of `live`, unless it is idle or has pins.
+    pub(super) fn held_version<'a>(
+        &self,
+        connection: u64,
+        game: &'a Game,
+        live: Digest,
+    ) -> Option<&'a String> {
+        let (digest, version) = game.version.as_ref()?;
+        let is_exempt = self.is_idle(connection) || self.pins_of(connection).next().is_some();
+        (*digest != live && !is_exempt).then_some(version)
+    }
+
+    fn snapshot(&self, now: Instant) -> Liveness {
+        let progress = self.progress();
         let ended = self.ended.iter().filter(|(at, _)| now.duration_since(*at) < ENDED_TTL);
         let running = self.runs.iter().map(|(process, run)| {
             let progressed_at = progress.get(process).copied().flatten().unwrap_or(now);

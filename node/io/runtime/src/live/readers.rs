@@ -2,7 +2,7 @@
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use cairn_bundle::targeting::Override;
 use cairn_sdk::Scope;
@@ -23,16 +23,24 @@ impl LiveTable {
         };
         let (state, kills) = (usage.state(), LazyCell::new(|| live.kills().digest()));
         let since_change = state.changed_at.map_or(Duration::MAX, |at| at.elapsed());
+        let quiet_times = state.liveness.quiet_times(Instant::now());
         let mut by_scope = BTreeMap::new();
         let readers = state.loaded.iter().filter_map(|(connection, loaded)| {
             let missed = by_scope
                 .entry(&loaded.scope)
                 .or_insert_with(|| live.missed_override(&loaded.scope));
+            let (game, _) = state.games.get(connection)?;
             Some(ReaderState {
-                program: state.games.get(connection)?.0.program.clone(),
+                program: game.program.clone(),
                 since_change,
                 lacks_version: loaded.version != live.digest(),
                 lacks_kills: loaded.kills != *kills,
+                held_version: state
+                    .liveness
+                    .held_version(*connection, game, live.digest())
+                    .cloned(),
+                quiet_for: quiet_times.get(connection).copied().unwrap_or_default(),
+                is_stalled: state.stalled.contains(connection),
                 fault: loaded.fault.clone(),
                 missed_override: missed.map(str::to_owned),
             })

@@ -44,6 +44,8 @@ pub(super) struct State {
     pub(super) games: BTreeMap<u64, (Game, Option<Instant>)>,
     /// By connection, for the games that report it.
     pub(super) loaded: BTreeMap<u64, Loaded>,
+    /// The connections whose last report was [stalled](cairn_sdk::report::Report::is_stalled).
+    pub(super) stalled: BTreeSet<u64>,
     /// For each connection of an in-process game: whether it came through the `--games` directory.
     pub(super) in_shared: BTreeMap<u64, bool>,
     /// The last attempt to write the version or the kill switches for games.
@@ -116,6 +118,15 @@ impl Presence {
         }
     }
 
+    pub fn set_stalled(&self, is_stalled: bool) {
+        let stalled = &mut self.usage.state().stalled;
+        _ = if is_stalled {
+            stalled.insert(self.connection)
+        } else {
+            stalled.remove(&self.connection)
+        };
+    }
+
     /// Replaces the versions that the game has pinned.
     pub fn set_pins<'a>(&self, pins: impl Iterator<Item = (Digest, &'a str)>) {
         let pins = pins.map(|(digest, name)| (digest, sanitize_prefix(name, NAME_CHARS_MAX)));
@@ -150,6 +161,7 @@ impl Drop for Presence {
         let mut state = self.usage.state();
         state.games.remove(&self.connection);
         state.loaded.remove(&self.connection);
+        state.stalled.remove(&self.connection);
         state.counting.remove(&self.connection);
         state.in_shared.remove(&self.connection);
         state.liveness.disconnect(self.connection, Instant::now());
@@ -231,13 +243,11 @@ impl State {
     fn games(&mut self, live: Digest, now: Instant) -> Vec<Games> {
         let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (connection, (game, behind_since)) in &mut self.games {
-            let other = game.version.as_ref().filter(|(digest, _)| *digest != live);
-            let other = other.filter(|_| !self.liveness.is_idle(*connection));
-            let other = other.filter(|_| self.liveness.pins_of(*connection).next().is_none());
+            let other = self.liveness.held_version(*connection, game, live);
             *behind_since = other.map(|_| behind_since.unwrap_or(now));
             let is_stuck =
                 behind_since.is_some_and(|since| now.duration_since(since) >= STUCK_AFTER);
-            let stuck_on = other.filter(|_| is_stuck).map(|(_, version)| version);
+            let stuck_on = other.filter(|_| is_stuck);
             let group = groups.entry((!is_stuck, &game.program, &game.sdk, stuck_on)).or_default();
             group.insert(game.process.ok_or(*connection));
         }

@@ -126,16 +126,18 @@ fn handle_report(report: Report, table: &LiveTable, connection: &mut Connection)
             sdk: game.sdk.clone(),
             version: Some((game.digest, game.version.clone())),
         });
-        if let Some(loaded) = report.loaded() {
-            presence.set_loaded(loaded);
-        }
         presence.note_uses(&report.batch);
         if report.has_evaluations() {
             presence.note_evaluation();
         }
         if let Some(activity) = report.activity() {
             presence.set_pins(report.pins());
+            presence.set_stalled(report.is_stalled());
             presence.report(activity);
+        }
+        // Last, because it ends a command's wait for this game.
+        if let Some(loaded) = report.loaded() {
+            presence.set_loaded(loaded);
         }
     }
     live.record_report(report);
