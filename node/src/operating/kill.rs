@@ -7,7 +7,7 @@ use cairn_cli::flags::{ChannelArgs, KeyArgs, NodeArgs, RecordArgs, actor, non_em
 use cairn_cli::output::{self, Format};
 use cairn_client::{ApiResponse, Client, channel, directive, escape, keys};
 use cairn_control::command::guard::Snapshot;
-use cairn_control::command::{absent_at_timeout, kill as command};
+use cairn_control::command::{absent_at_timeout, kill as command, missed_games};
 use cairn_control::records::kill::Kill;
 use cairn_ruleset::trust::Role;
 use cairn_ruleset::value::instant_text;
@@ -268,6 +268,7 @@ async fn wait(
     let (channel, rule, off) = (kill.channel.clone(), kill.rule.clone(), kill.off);
     let state = state(off);
     let mut stragglers = Stragglers::default();
+    let mut games = super::wait::GameWait::new(format!("{rule} is {state}"), node.timeout);
     let (mut holder, mut attempts) = (client.address(), 1);
     loop {
         // Read first: a host that returns meanwhile is then either named as absent, or counted.
@@ -294,9 +295,12 @@ async fn wait(
             (progress.confirmed, progress.nodes - usize::from(absent.is_some()));
         if confirmed >= nodes {
             let took_ms = took.as_secs_f64() * 1_000.0;
-            let stopped =
-                super::wait::check_unreachable_nodes(client, &channel, absent.unwrap_or_default())
-                    .await?;
+            let status: Status = client.read("/v1/status").await?;
+            if off && games.holds(&missed_games::of_kill(&status, &channel), took).await? {
+                continue;
+            }
+            let absent = absent.unwrap_or_default();
+            let stopped = super::wait::check_unreachable_nodes(&status, &channel, absent)?;
             let durable = durable::confirm(client, StateKind::Kills).await;
             let lasts_ms = progress.lasts_ms;
             let report = Report {

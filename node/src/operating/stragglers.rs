@@ -17,6 +17,7 @@ const NAMED_MAX: usize = 5;
 pub(super) struct Stragglers {
     shown_at: Duration,
     shown_counts: Option<(usize, usize)>,
+    has_shown_silent: bool,
 }
 
 impl Stragglers {
@@ -33,6 +34,21 @@ impl Stragglers {
         }
     }
 
+    /// Like [`Stragglers::show`], if only `silent` nodes are behind. The first such line is printed at once.
+    pub(super) fn show_silent(
+        &mut self,
+        state: &str,
+        counts: (usize, usize),
+        silent: &[String],
+        elapsed: Duration,
+    ) {
+        let is_first = !std::mem::replace(&mut self.has_shown_silent, true);
+        if is_first || self.is_due(counts, elapsed) {
+            (self.shown_at, self.shown_counts) = (elapsed, Some(counts));
+            output::note(&sanitize(&silent_line(state, counts, silent, elapsed)));
+        }
+    }
+
     fn is_due(&mut self, counts: (usize, usize), elapsed: Duration) -> bool {
         let interval = if self.shown_counts == Some(counts) { INTERVAL_MAX } else { INTERVAL_MIN };
         let is_due = elapsed >= self.shown_at + interval;
@@ -43,21 +59,38 @@ impl Stragglers {
     }
 }
 
+fn silent_line(
+    state: &str,
+    (done, nodes): (usize, usize),
+    silent: &[String],
+    elapsed: Duration,
+) -> String {
+    let (names, elapsed) = (names(silent, silent.len()), duration::show(elapsed));
+    format!(
+        "  {state} on every host that answers ({done}/{nodes} nodes) after {elapsed}; silent: {names}"
+    )
+}
+
 fn line(
     state: &str,
     (done, nodes): (usize, usize),
     behind: &[String],
     elapsed: Duration,
 ) -> String {
-    let mut named = behind.to_vec();
+    let (names, elapsed) = (names(behind, nodes.saturating_sub(done)), duration::show(elapsed));
+    format!("  {state} on {done}/{nodes} nodes after {elapsed}, waiting for {names}")
+}
+
+/// Lists the first few of `count` nodes, of which `known` have names.
+fn names(known: &[String], count: usize) -> String {
+    let mut named = known.to_vec();
     named.sort();
     named.truncate(NAMED_MAX);
-    let more = match nodes.saturating_sub(done + named.len()) {
+    let more = match count.saturating_sub(named.len()) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    let (named, elapsed) = (named.join(", "), duration::show(elapsed));
-    format!("  {state} on {done}/{nodes} nodes after {elapsed}, waiting for {named}{more}")
+    named.join(", ") + &more
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Waits until a generation is active on every reachable node, and prints one line per node.
 
+mod games;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -7,6 +9,7 @@ use std::time::{Duration, Instant};
 use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
 use cairn_control::LOAD_WAIT;
+use cairn_control::command::missed_games::{self, Demand};
 use cairn_control::command::{Goal, State, lockout, unreached};
 use cairn_gossip::Rollout;
 use cairn_merkle::Digest;
@@ -19,6 +22,7 @@ use cairn_types::status::{MemberState, MemberStatus, Pins, Status};
 use cairn_types::text::sanitize;
 use serde::Serialize;
 
+pub(super) use self::games::GameWait;
 use super::durable;
 use super::stragglers::Stragglers;
 
@@ -71,18 +75,17 @@ struct Node {
 ///
 /// # Errors
 /// As [`lockout::check`], and exit code 5 if every game host is down.
-pub(super) async fn check_unreachable_nodes(
-    client: &Client,
+pub(super) fn check_unreachable_nodes(
+    status: &Status,
     channel: &str,
     absent: Vec<String>,
 ) -> Result<Vec<String>, Failure> {
-    let status: Status = client.read("/v1/status").await?;
-    lockout::check(&status, channel)?;
-    if let Some(hosts) = unreached(&status, channel) {
+    lockout::check(status, channel)?;
+    if let Some(hosts) = unreached(status, channel) {
         let message = format!("the change is recorded, but has reached no game: {hosts}");
         return Err(Failure::new(Exit::Timeout, message).hint("the hosts get it when they rejoin"));
     }
-    warn_locked_out(&status, channel);
+    warn_locked_out(status, channel);
     let down = status.members.iter().filter(|member| {
         member.state == MemberState::Down
             && member.channels.iter().any(|one| one.channel == channel)
@@ -155,17 +158,24 @@ pub struct Wait {
     timeout: Duration,
     format: Format,
     started: Instant,
+    demand: Demand,
 }
 
 impl Wait {
     pub fn start(client: Client, timeout: Duration, format: Format) -> Wait {
-        Wait { client, timeout, format, started: Instant::now() }
+        Wait { client, timeout, format, started: Instant::now(), demand: Demand::Release }
+    }
+
+    /// Sets the games to wait for, in place of those of a release.
+    pub(super) fn demanding(self, demand: Demand) -> Wait {
+        Wait { demand, ..self }
     }
 
     /// Waits until every targeted node serves the goal's version, and prints the result.
     ///
     /// # Errors
-    /// Exit code 4 if the version is rejected or rolled back, 5 on timeout, 7 if it is superseded.
+    /// Exit code 4 if the version is rejected or rolled back, 5 if a node or a game lacks it after the timeout, 7 if it
+    /// is superseded.
     pub async fn active(self, goal: &Goal) -> Result<Exit, Failure> {
         self.active_with(goal, async {}).await
     }
@@ -196,8 +206,8 @@ impl Wait {
         self.report(&Report { durable, ..report })
     }
 
-    /// Waits for the nodes after a staged rollout, and returns those that it has missed. Rejections and full
-    /// disks within `--max-failing` only cause a warning.
+    /// Waits for the nodes after a staged rollout, and returns those that it has missed. Rejections, full
+    /// disks and games that cannot load it within `--max-failing` only cause a warning.
     pub(super) async fn completed(
         self,
         goal: &Goal,
@@ -215,6 +225,8 @@ impl Wait {
         let mut done: BTreeMap<String, Node> = BTreeMap::new();
         let (mut has_explained, mut noted) = (!is_verbose, BTreeSet::new());
         let (mut stragglers, mut period) = (Stragglers::default(), poll_period(0));
+        let state = format!("{} is active", goal.version);
+        let mut games = GameWait::new(state.clone(), self.timeout);
         loop {
             let requested_at = Instant::now();
             let status = self.long_poll(goal, period.max(LONG_POLL_MIN)).await?;
@@ -252,6 +264,19 @@ impl Wait {
             }
             let (pending, version) = (tally.pending(), &goal.version);
             if pending.len() == rejected {
+                let missed = |status: &Status| {
+                    let hosts = missed_games::of_change(goal, &tally, status, self.demand);
+                    let is_tolerated = hosts.len() + rejected + unwritable.len() <= allowed;
+                    if is_tolerated { Vec::new() } else { hosts }
+                };
+                // A later status could show an agent that has returned, and that the tally does not count.
+                let status = match missed(&status).is_empty() {
+                    true => self.await_games(status, &goal.channel).await,
+                    false => status,
+                };
+                if games.holds(&missed(&status), self.started.elapsed()).await? {
+                    continue;
+                }
                 if !pending.is_empty() {
                     output::note(&format!(
                         "{version} is not live on {}, within --max-failing",
@@ -260,7 +285,6 @@ impl Wait {
                 }
                 warn_locked_out(&status, &goal.channel);
                 warn_of(&status, &goal.channel, Code::Drift, "drift");
-                let status = self.await_games(status, &goal.channel).await;
                 warn_of(&status, &goal.channel, Code::GameCannotLoad, "such games");
                 durable::warn_over_budget(&self.client, status).await;
                 done.retain(|node, _| active().any(|one| one.node == *node));
@@ -295,15 +319,17 @@ impl Wait {
                     .hint("the change continues to propagate; `cairn status` shows its progress"));
             }
             let counts = (tally.active_count(), tally.nodes.len());
-            if counts.0 < counts.1 {
-                stragglers.show(&format!("{version} is active"), counts, &pending, elapsed);
+            if let Some(silent) = tally.only_silent(&status) {
+                stragglers.show_silent(&state, counts, &silent, elapsed);
+            } else if counts.0 < counts.1 {
+                stragglers.show(&state, counts, &pending, elapsed);
             }
             period = poll_period(status.members.len());
             tokio::time::sleep(period.saturating_sub(requested_at.elapsed())).await;
         }
     }
 
-    /// Returns the status once the channel's games have answered. The change has succeeded, so this cannot fail.
+    /// Returns the status once the channel's games have answered, or have had their time. After an error it is the last one.
     async fn await_games(&self, mut status: Status, channel: &str) -> Status {
         let poll = async {
             while status.awaits_games.iter().any(|awaited| awaited == channel) {

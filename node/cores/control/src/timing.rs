@@ -29,6 +29,8 @@ pub(crate) const CONFIRMATION_DELAY_MIN: Duration = Duration::from_secs(2);
 /// Time that a report gets to arrive by gossip, plus [`QUERY_GRACE_PER_NODE`] for each member.
 pub(crate) const QUERY_GRACE: Duration = Duration::from_millis(400);
 pub(crate) const QUERY_GRACE_PER_NODE: Duration = Duration::from_millis(4);
+/// Time after which a member that has not answered a request is named as silent. A guess at a handshake between regions.
+pub(crate) const QUERY_ANSWER_WAIT: Duration = Duration::from_millis(300);
 /// Interval between requests to one member.
 pub(crate) const QUERY_RETRY_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) const QUERY_ROUND_INTERVAL: Duration = Duration::from_millis(200);
@@ -144,7 +146,14 @@ pub(crate) const JOIN_TIME: Duration = Duration::from_secs(3);
 /// The time within which the sidecars of one partition join after it has ended. A guess, equal to [`FLEET_WAIT`]:
 /// later joins are another outage, which excuses nothing.
 pub(crate) const REJOIN_MAX: Duration = Duration::from_secs(20);
-/// Interval between the checks of a silent canary. A guess, equal to gossip's probe period.
+/// Time that a command waits for the first check of a stopped agent's port. A refusal takes one round trip.
+pub(crate) const PORT_ANSWER_WAIT: Duration = Duration::from_secs(1);
+/// Interval between the checks of a stopped agent whose host does not answer. A guess; a scale-in leaves many.
+pub(crate) const SILENT_PORT_INTERVAL: Duration = Duration::from_secs(10);
+/// Time for which a node that is no controller checks such ports after a command's request. Commands poll several
+/// times a second.
+pub(crate) const COMMAND_WATCH: Duration = Duration::from_secs(10);
+/// Interval between the checks of a silent canary or a stopped agent. A guess, equal to gossip's probe period.
 pub(crate) const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between the dials to a member that has a missed host's address. The value is a guess.
 pub(crate) const IDENTITY_CHECK_INTERVAL: Duration = Duration::from_secs(10);

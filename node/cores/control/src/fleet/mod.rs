@@ -1,5 +1,6 @@
 //! The other nodes and their decoded reports.
 
+mod absent_ports;
 pub mod election;
 #[cfg(debug_assertions)]
 mod invariants;
@@ -20,6 +21,7 @@ use cairn_gossip::status::Down;
 use cairn_gossip::{Address, Input, NodeId, Peer, Replica, Time};
 use cairn_merkle::Digest;
 
+pub(crate) use self::absent_ports::{AbsentAgent, AbsentPorts};
 pub(crate) use self::lag::Lag;
 pub(crate) use self::ports::Ports;
 pub use self::ports::{PortCheck, PortState};

@@ -108,6 +108,11 @@ impl Ports {
             (state == PortState::Refused).then(|| port.refused_since.unwrap_or(now));
     }
 
+    /// Returns whether a member's address did not accept connections while it ran, so that a refusal proves nothing.
+    pub(crate) fn is_undialable(&self, node: &NodeId) -> bool {
+        self.ports.get(node).is_some_and(|port| !port.has_accepted && !port.is_checking)
+    }
+
     /// Returns whether a member's address refuses connections, although it used to accept them.
     pub(crate) fn is_closed(&self, node: &NodeId, now: Time) -> bool {
         self.ports.get(node).is_some_and(|port| {
@@ -145,6 +150,7 @@ mod tests {
                 ports.record(&check, *state, now);
             }
             assert_eq!(ports.is_closed(&peer.node, now), expected, "{results:?}");
+            assert_eq!(ports.is_undialable(&peer.node), !results.contains(&Open), "{results:?}");
         }
     }
 }

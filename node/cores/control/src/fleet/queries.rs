@@ -8,7 +8,8 @@ use std::collections::BTreeMap;
 use cairn_gossip::{NodeId, Time};
 
 use crate::timing::{
-    QUERY_GRACE, QUERY_GRACE_PER_NODE, QUERY_RETRY_INTERVAL, QUERY_ROUND_INTERVAL,
+    QUERY_ANSWER_WAIT, QUERY_GRACE, QUERY_GRACE_PER_NODE, QUERY_RETRY_INTERVAL,
+    QUERY_ROUND_INTERVAL,
 };
 
 /// Maximum number of requests in a round, because each may need a handshake. The rest wait for their turn.
@@ -20,8 +21,8 @@ pub(crate) struct Queries {
     /// A generation, or a digest of the kill switches.
     change: u64,
     next_round: Time,
-    /// The last request to each member that is still silent.
-    sent_at: BTreeMap<NodeId, Time>,
+    /// The first and the last request to each member that is still silent.
+    sent_at: BTreeMap<NodeId, (Time, Time)>,
 }
 
 impl Queries {
@@ -44,12 +45,19 @@ impl Queries {
         self.next_round = now.plus(QUERY_ROUND_INTERVAL);
         self.sent_at = silent.iter().filter_map(|node| self.sent_at.remove_entry(node)).collect();
         silent.retain(|node| {
-            self.sent_at.get(node).is_none_or(|at| now.since(*at) >= QUERY_RETRY_INTERVAL)
+            self.sent_at.get(node).is_none_or(|(_, last)| now.since(*last) >= QUERY_RETRY_INTERVAL)
         });
-        silent.sort_by_key(|node| self.sent_at.get(node).copied());
+        silent.sort_by_key(|node| self.sent_at.get(node).map(|(_, last)| *last));
         silent.truncate(ROUND_MAX);
-        self.sent_at.extend(silent.iter().map(|node| (*node, now)));
+        silent.iter().for_each(|node| self.sent_at.entry(*node).or_insert((now, now)).1 = now);
         silent
+    }
+
+    /// Returns the members that have had time to answer a request, each with the change that it lacked.
+    pub(crate) fn unanswered(&self, now: Time) -> impl Iterator<Item = (NodeId, u64)> {
+        let all = self.sent_at.iter();
+        let late = all.filter(move |(_, (first, _))| now.since(*first) >= QUERY_ANSWER_WAIT);
+        late.map(|(node, _)| (*node, self.change))
     }
 }
 
@@ -67,5 +75,15 @@ mod tests {
         let counts = [0, 599, 600, 700, 800, 1_000, 2_600].map(|ms| count(7, ms));
         assert_eq!(counts, [0, 0, 16, 0, 4, 0, 16]);
         assert_eq!([9_000, 9_600].map(|ms| count(8, ms)), [0, 16]);
+    }
+
+    #[test]
+    fn a_member_is_unanswered_soon_after_its_first_request() {
+        let mut queries = Queries::default();
+        let counts = [0, 600, 899, 900, 2_600].map(|ms| {
+            queries.select(7, vec![NodeId([1; 16])], 50, Time::from_millis(ms));
+            queries.unanswered(Time::from_millis(ms)).count()
+        });
+        assert_eq!(counts, [0, 0, 0, 1, 1]);
     }
 }

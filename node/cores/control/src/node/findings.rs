@@ -143,6 +143,8 @@ impl Control {
         }
         let awaited = reports.iter().flat_map(|(_, one)| one.awaited_channels());
         status.awaits_games = BTreeSet::from_iter(awaited).into_iter().cloned().collect();
+        status.missed_games = self.missed_games(&reports, replica, now);
+        self.mark_silent(status, now);
         let overrides: BTreeSet<_> = reports.iter().flat_map(|(_, one)| &one.overrides).collect();
         status.overrides = overrides.into_iter().cloned().collect();
         let chain = |name| {

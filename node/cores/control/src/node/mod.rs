@@ -3,6 +3,7 @@
 mod findings;
 mod membership;
 mod messages;
+mod missed_games;
 mod own_games;
 mod reporting;
 mod rollouts;
@@ -27,7 +28,7 @@ use crate::defects::Defects;
 use crate::fleet::election::{self, Candidacy, Election};
 use crate::fleet::supply::Supply;
 use crate::fleet::survey::{Respondents, SurveyRequest, Topic};
-use crate::fleet::{Dialable, Fleet, Lag, PortCheck, PortState, Ports, Queries};
+use crate::fleet::{AbsentPorts, Dialable, Fleet, Lag, PortCheck, PortState, Ports, Queries};
 use crate::health::disagreement::{self, Fingerprints};
 use crate::health::durability;
 use crate::health::findings::{Leaders, Onsets};
@@ -131,6 +132,9 @@ pub struct Control {
     gatekeeper: Gatekeeper,
     rollouts: Rollouts,
     ports: Ports,
+    absent_ports: AbsentPorts,
+    /// See [`Control::expect_command`].
+    command_until: Time,
     dialable: Dialable,
     stopped: stopped::StoppedAgents,
     own_games: own_games::OwnGames,
@@ -197,6 +201,8 @@ impl Control {
             gatekeeper: Gatekeeper::default(),
             rollouts: Rollouts::default(),
             ports: Ports::default(),
+            absent_ports: AbsentPorts::default(),
+            command_until: Time::ZERO,
             dialable: Dialable::default(),
             stopped: stopped::StoppedAgents::default(),
             own_games: own_games::OwnGames::default(),
@@ -305,6 +311,7 @@ impl Control {
             let checks = self.ports.poll(&self.fleet, self.rollouts.silent_canaries(), now);
             effects.extend(checks.into_iter().map(Effect::CheckPort));
         }
+        effects.extend(self.check_absent_ports(now).into_iter().map(Effect::CheckPort));
         effects.extend(self.kills.take_lapsed(now).into_iter().map(Effect::KillLapsed));
         effects.extend(self.find_missing_versions(core, host, now));
         effects.extend(self.create_fleet_id(replica, &facts, now));
@@ -376,6 +383,7 @@ impl Control {
     /// Completes an [`Effect::CheckPort`].
     pub fn record_port(&mut self, check: &PortCheck, state: PortState, now: Time) {
         self.ports.record(check, state, now);
+        self.absent_ports.record(check, state);
     }
 
     /// Chooses the nodes to survey about a channel's games. Previews exclude canaries, to compare with the

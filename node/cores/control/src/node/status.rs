@@ -331,8 +331,9 @@ impl Control {
         let (digest, is_written) = (self.kills.digest(), !host.facts().kills_unwritten);
         let loading = self.loading(host);
         let node = |name: String, has_kills: bool, games: Option<&Loading>| match games {
-            Some(Loading { without_kills: Some(games), fault, .. }) if has_kills => {
-                (if fault.is_some() { format!("{name} ({games})") } else { name }, false)
+            Some(Loading { without_kills: Some(games), fault, is_awaited, .. }) if has_kills => {
+                let is_lasting = fault.is_some() || !is_awaited;
+                (if is_lasting { format!("{name} ({games})") } else { name }, false)
             }
             _ => (name, has_kills),
         };

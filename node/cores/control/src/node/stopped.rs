@@ -120,6 +120,11 @@ impl Control {
         reports.flat_map(|(node, report)| stranded(node, report))
     }
 
+    /// Returns the digests by which a report can state a channel's current kill switches.
+    pub(super) fn kill_digests(&self, channel: &str) -> [u64; 2] {
+        [self.kills.channel_digest(channel), self.kills.digest()]
+    }
+
     pub(super) fn observe_stopped(&mut self, replica: &Replica, time_ms: u64, now: Time) {
         self.stopped.now = now;
         self.stopped.time_ms = time_ms;
@@ -152,7 +157,7 @@ impl Control {
             let baseline =
                 current.rollout.as_ref().map_or(&current.target, |rollout| &rollout.baseline);
             let versions = [Some(current.target.digest), Some(baseline.digest)];
-            let kills = [self.kills.channel_digest(channel), self.kills.digest()];
+            let kills = self.kill_digests(channel);
             for agent in all.iter().filter(|agent| agent.channel == *channel) {
                 if !versions.contains(&agent.version) || !kills.contains(&agent.kills) {
                     let key = (agent.node, channel.clone());
@@ -167,10 +172,19 @@ impl Control {
     pub(super) fn stopped_hosts(&self, now: Time) -> Vec<StoppedHost> {
         let host = |agent: StoppedAgent, returned: bool| {
             let overdue = self.stopped.is_overdue(&agent, &self.fleet);
-            let StoppedAgent { node, name, channel, .. } = agent;
+            let StoppedAgent { node, name, channel, is_observed, .. } = agent;
+            let host_up = is_observed && self.absent_ports.is_host_up(&node, now) == Some(true);
             let since = self.stopped.behind_since.get(&(node, channel.clone()));
             let behind = since.is_some_and(|since| now.since(*since) >= STOPPED_GRACE);
-            StoppedHost { node: node.to_string(), name, channel, behind, overdue, returned }
+            StoppedHost {
+                node: node.to_string(),
+                name,
+                channel,
+                behind,
+                overdue,
+                returned,
+                host_up,
+            }
         };
         let stopped = self.stopped.all(&self.fleet, &self.own).into_iter();
         let stopped = stopped.map(|agent| host(agent, false));

@@ -100,6 +100,9 @@ pub struct MemberStatus {
     pub alive: bool,
     #[serde(default)]
     pub connected: bool,
+    /// Whether the peer has not acknowledged a generation that a command waits for, although it was asked directly.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub silent: bool,
     /// Milliseconds since the peer was declared down; absent while it is live.
     pub down_ms: Option<u64>,
     /// Whether the peer watches the coordinator and reaches it.
@@ -144,6 +147,9 @@ pub struct StoppedHost {
     /// Whether the agent runs again, but with another `--games` directory or without the channel.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub returned: bool,
+    /// Whether an SDK or a probe showed the games, and the host refuses connections to the gossip port.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub host_up: bool,
 }
 
 impl Status {

@@ -2,11 +2,13 @@
 
 mod findings;
 mod members;
+mod missed_games;
 
 use cairn_merkle::Digest;
 use serde::{Deserialize, Serialize};
 
 pub use self::members::{Download, MemberChannel, MemberState, MemberStatus, StoppedHost};
+pub use self::missed_games::{MissCause, MissedGames};
 use crate::blocker::Blocker;
 use crate::durability::Durability;
 use crate::health::Finding;
@@ -116,6 +118,9 @@ pub struct Status {
     /// The channels on which some game has yet to confirm a change of the last seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaits_games: Vec<String>,
+    /// The games that are known not to follow their channel. Commands wait for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed_games: Vec<MissedGames>,
     /// The scheduled overrides that are in effect on any live node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overrides: Vec<RunningOverride>,

@@ -182,6 +182,9 @@ impl EventLoop {
                 io.kill_switches.submit(*record, reply, control.kills(), fx)
             }
             Request::Kills { channel, reply } => {
+                if channel.is_some() {
+                    control.expect_command(now);
+                }
                 let queries =
                     channel.iter().flat_map(|name| control.query_silent(core, name, None, now));
                 queries.for_each(|query| fx.input(query));
@@ -203,6 +206,7 @@ impl EventLoop {
                 )));
             }
             Request::Activated { channel, generation, reply } => {
+                control.expect_command(now);
                 let queries = control.query_silent(core, &channel, Some(generation), now);
                 queries.into_iter().for_each(|query| fx.input(query));
                 self.activation_waits.push((channel, generation, reply))
