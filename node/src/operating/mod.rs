@@ -25,5 +25,6 @@ mod summary;
 mod timeline;
 pub mod token;
 pub mod top;
+mod typed;
 mod upload_progress;
 pub mod wait;

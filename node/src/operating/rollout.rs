@@ -1,27 +1,31 @@
 //! `cairn rollout`: deploys a version to a channel, at once or as a staged rollout.
 
 use std::io::IsTerminal as _;
+use std::time::Duration;
 
 use cairn_authoring::plan::checkout::Checkout;
 use cairn_authoring::plan::reverts::{self, New};
-use cairn_authoring::plan::{self, served};
+use cairn_authoring::plan::{self, outdated, served};
 use cairn_authoring::version::Version as Compiled;
 use cairn_cli::flags::{ChannelArgs, ChannelSource, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
 use cairn_client::compare::Downloads;
 use cairn_client::{channel, directive};
 use cairn_control::command::guard::{self, Snapshot};
-use cairn_control::command::{self, Change, Goal, Planner, breaking};
+use cairn_control::command::missed_games::Demand;
+use cairn_control::command::{self, Change, Goal, Planner, Release, breaking};
 use cairn_gossip::BundleRef;
-use cairn_types::channels::{Channel, Proposed};
+use cairn_types::channels::{Channel, History, Proposed};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::text::sanitize;
+use cairn_types::text::{sanitize, shell_word};
 use cairn_types::versions::Version;
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
+use super::rollout_status::Follower;
 use super::step_args::StepArgs;
 use super::summary::REVERTS_TIMEOUT;
+use super::typed::Typed;
 use super::{kill, preflight, rollback, rollout_status};
 
 const EXAMPLES: &str = "Examples:
@@ -48,6 +52,8 @@ const EXAMPLES: &str = "Examples:
     subcommand_negates_reqs = true
 )]
 pub struct Args {
+    #[command(flatten)]
+    typed: Typed<Args>,
     #[command(subcommand)]
     action: Option<Action>,
     /// Published version to deploy
@@ -60,13 +66,13 @@ pub struct Args {
     /// Actor to record in the audit history [default: $USER]
     #[arg(long, env = "CAIRN_ACTOR", value_name = "NAME", value_parser = non_empty)]
     actor: Option<String>,
-    /// Exit with 7 if a version other than this one is live or is being rolled out; safe to repeat
+    /// Exit with 7 if a version other than this one is live or is being rolled out; required to return to an earlier version
     #[arg(long, value_name = "LIVE")]
     from: Option<String>,
-    /// Allow a version that was quarantined by a rollback
+    /// Allow a version that was rolled back, that brings back every change of one, or that an outdated checkout built
     #[arg(long = "override")]
     overrides: bool,
-    /// Deploy a version even if it would break running games: their triggers, their inputs or what they read
+    /// Deploy a version even if it would break running games (their triggers, their inputs or what they read), and succeed even if a game cannot load it
     #[arg(long)]
     allow_breaking: bool,
     /// Watch the rollout until it ends; exit with 4 if it is rolled back, 5 if it stalls, 7 if it is
@@ -151,8 +157,8 @@ struct ActionArgs {
 /// Records the next generation and waits until every targeted node serves it.
 ///
 /// # Errors
-/// Exit code 3 if the version would break running games, 4 if a node rejects it or it is rolled back, 5 on
-/// timeout, 7 on a concurrent change or a frozen channel.
+/// Exit code 2 if it brings back what was rolled back, 3 if it would break running games, 4 if a node rejects it or it
+/// is rolled back, 5 on timeout, 7 on a concurrent change, a frozen channel or if it would undo a later release.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let snapshot = args.snapshot.as_ref();
     match &args.action {
@@ -212,7 +218,7 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
     let steps = args.steps.checked(false)?;
     let author = author(actor(args.actor.as_deref()), reason);
     let name = args.channel.channel.as_deref();
-    let operation = Operation::for_channel(name, &args.node, author, format).await?;
+    let operation = Operation::for_channel(name, args.plan, &args.node, author, format).await?;
     let mut operation = operation.bound_to(args.snapshot.as_ref())?;
     let client = operation.client.clone();
     let (target, published) =
@@ -230,14 +236,28 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
     preflight::check_key_list(&operation, &status, &target)?;
     let strategy =
         steps.map(|steps| Planner { strategy: steps, status: &status, seed: channel::seed() });
+    let flags = args.typed.without(&["channel", "from", "override"]);
+    let request = Release {
+        planner: strategy,
+        from: args.from.as_deref(),
+        overrides: args.overrides,
+        flags: &flags,
+        ..Release::new(target.clone())
+    };
+    let path = format!("/v1/channels/{}/history", operation.current.channel);
+    let history = match request.needs_history(&operation.current) {
+        true => client.read::<History>(&path).await?.generations,
+        false => Vec::new(),
+    };
+    let request = Release { history: &history, ..request };
     let decide = |current: &Channel| {
-        guard::check_release(current, args.from.as_deref(), &target, strategy.is_some())?;
-        let change = command::release(current, target.clone(), strategy.clone(), args.overrides)?;
+        let change = request.change(current)?;
         Ok(change.map(|change| Change { revision: revision.clone(), ..change }))
     };
     // Validate first: these checks need no download.
     let planned = decide(&operation.current)?;
-    let release = (&target, strategy.is_some());
+    let is_staged = request.planner.is_some() || request.awaits_rollout(&operation.current);
+    let release = (&target, is_staged);
     let options = (format, args.node.timeout);
     let checked = operation.current.clone();
     let is_guarded = !args.allow_breaking && breaking::is_guarded(&checked, &target, &status);
@@ -249,9 +269,26 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
     if args.plan {
         show_plan(&operation, &target, planned.as_ref(), format).await?;
     }
+    preflight::check_quarantine(
+        &downloads,
+        &checked,
+        &target,
+        args.overrides,
+        &request.command(&checked),
+    )
+    .await?;
+    if !args.overrides
+        && let Some(undone) =
+            outdated::find(&downloads, &checked, &target, revision.as_deref()).await?
+    {
+        return Err(Failure::new(Exit::Conflict, undone).hint(format!(
+            "nothing was changed; merge that commit, and publish again; {}",
+            request.override_hint(&checked)
+        )));
+    }
     // The comparison delays the release only if it can refuse it.
     let summary = if is_guarded || args.plan { check().await? } else { None };
-    let has_baseline = breaking::baseline(&checked, &target, strategy.is_some()).is_some();
+    let has_baseline = breaking::baseline(&checked, &target, is_staged).is_some();
     if let Some(notice) = served::rollout_notice(&checked).filter(|_| has_baseline) {
         output::note(&format!("warning: {}", sanitize(&notice)));
     }
@@ -267,12 +304,12 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
         warn_without_leader(planned.as_ref(), &status);
         return Ok(Exit::Ok);
     }
-    let wait = operation.start_wait();
+    let wait = operation.start_wait().demanding(args.demand());
     let (goal, change) = operation.record(Retry::Never, decide).await?;
     warn_without_leader(change.as_ref(), &status);
     let before = &operation.current;
     if let (Some(_), Some(version)) = (&before.rollout, &before.version)
-        && (before.digest != Some(goal.digest) || !goal.is_staged)
+        && !request.is_repeated(before)
     {
         output::note(&format!("warning: this ends the staged rollout of {version}"));
     }
@@ -292,13 +329,59 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
         }
         super::summary::print(summary, args.node.timeout).await;
     };
-    let exit = if args.watch && goal.is_staged {
-        tokio::join!(advice, rollout_status::follow(&client, &goal, args.node.timeout, format)).1?
+    let exit = if request.awaits_rollout(before) {
+        await_rollout(args, &operation, &goal, format).await?
+    } else if args.watch && goal.is_staged {
+        let watch = rollout_status::follow(
+            &client,
+            &goal,
+            Follower::Watch,
+            args.demand(),
+            args.node.timeout,
+            format,
+        );
+        tokio::join!(advice, watch).1?
     } else {
         wait.active_with(&goal, advice).await?
     };
     kill::warn_unmatched(&client, &goal.channel).await;
     Ok(exit)
+}
+
+/// Waits for the running rollout that a release without steps has found.
+async fn await_rollout(
+    args: &Args,
+    operation: &Operation<'_>,
+    goal: &Goal,
+    format: Format,
+) -> Result<Exit, Failure> {
+    let Goal { channel, version, .. } = goal;
+    let limit = match args.snapshot {
+        // The console must stay free for a rollback.
+        Some(_) => Duration::ZERO,
+        // The default is shorter than a bake time.
+        None if args.watch || !args.typed.has("timeout") => Duration::MAX,
+        None => args.node.timeout,
+    };
+    operation.note(&format!("waiting for the staged rollout of {version}"));
+    let follow = rollout_status::follow(
+        &operation.client,
+        goal,
+        Follower::Repetition,
+        args.demand(),
+        args.node.timeout,
+        format,
+    );
+    tokio::time::timeout(limit, Box::pin(follow)).await.unwrap_or_else(|_| {
+        Err(Failure::new(
+            Exit::Timeout,
+            format!("the staged rollout of {version} is still running"),
+        )
+        .hint(format!(
+            "nothing was changed; to deploy it to every node: {}",
+            guard::promote_command(channel, version)
+        )))
+    })
 }
 
 /// Prints what releasing `target` would change, and in which steps.
@@ -356,9 +439,11 @@ pub async fn run_alone(args: &Args, format: Format) -> Result<Exit, Failure> {
         () = cairn_cli::signal::interrupted() => {}
         result = Box::pin(work) => return result,
     }
-    output::note(
-        "\ninterrupted; a rollout that has started continues\n  hint: `cairn rollout status --watch` follows it, and `cairn rollout abort --reason TEXT` rolls it back",
-    );
+    let named = args.channel.channel.as_deref().map(shell_word);
+    let channel = named.map(|name| format!(" --channel {name}")).unwrap_or_default();
+    output::note(&format!(
+        "\ninterrupted; a rollout that has started continues\n  hint: `cairn rollout status --watch{channel}` follows it, and `cairn rollout abort{channel} --reason TEXT` rolls it back",
+    ));
     cairn_platform::exit_interrupted()
 }
 
@@ -381,6 +466,12 @@ async fn confirm_channel(
     Ok(())
 }
 
+impl Args {
+    fn demand(&self) -> Demand {
+        if self.allow_breaking { Demand::Nodes } else { Demand::Release }
+    }
+}
+
 impl ActionArgs {
     async fn open<'a>(
         &'a self,
@@ -388,7 +479,7 @@ impl ActionArgs {
         format: Format,
     ) -> Result<Operation<'a>, Failure> {
         let author = author(self.record.actor(), &self.record.reason);
-        Operation::for_channel(self.channel.channel.as_deref(), &self.node, author, format)
+        Operation::for_channel(self.channel.channel.as_deref(), false, &self.node, author, format)
             .await?
             .bound_to(snapshot)
     }

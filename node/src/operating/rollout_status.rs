@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::{Client, channel};
+use cairn_control::command::missed_games::Demand;
 use cairn_control::command::{Goal, guard};
 use cairn_types::channels::{
     Channel, History, NO_MATCH_PLAYED, Node, Progress, Step as Generation, StepState, lacks_matches,
@@ -42,7 +43,8 @@ pub(super) async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let name = channel::resolve(&client, args.channel.channel.as_deref()).await?;
     if args.watch {
         let goal = latest_goal(&client, &name).await?;
-        return follow(&client, &goal, Follower::Watch, args.node.timeout, format).await;
+        return follow(&client, &goal, Follower::Watch, Demand::Release, args.node.timeout, format)
+            .await;
     }
     let progress = fetch(&client, &name).await?;
     match format {
@@ -144,6 +146,7 @@ pub(super) async fn follow(
     client: &Client,
     goal: &Goal,
     follower: Follower,
+    demand: Demand,
     timeout: Duration,
     format: Format,
 ) -> Result<Exit, Failure> {
@@ -156,7 +159,9 @@ pub(super) async fn follow(
         let (progress, current) = reconnecting(timeout, read).await?;
         if let Some(completed) = goal.completed(&current)? {
             let wait = || {
-                Wait::start(client.clone(), timeout, format).completed(&completed, plan.as_ref())
+                Wait::start(client.clone(), timeout, format)
+                    .demanding(demand)
+                    .completed(&completed, plan.as_ref())
             };
             let missed = reconnecting(timeout, wait).await?;
             let end = current.chain.iter().take_while(|step| step.step.is_none()).last();

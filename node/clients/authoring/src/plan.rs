@@ -4,6 +4,7 @@ pub mod checkout;
 mod git;
 pub mod limit;
 pub mod odds;
+pub mod outdated;
 pub mod remarks;
 pub mod reverts;
 pub mod served;

@@ -10,7 +10,7 @@ use cairn_types::failure::Failure;
 use cairn_types::text::shell_command;
 
 use super::{Report, Request};
-use cairn_control::command::Change;
+use cairn_control::command::{Change, line};
 
 /// Returns the report for a change that the agent did not accept. If it lacks approval, the report
 /// gives the whole command, so that the approval keeps the chart's steps and gates.
@@ -48,6 +48,10 @@ fn command(
         vec!["rollout".to_owned(), version.to_owned(), format!("--channel={}", current.channel)];
     args.extend(strategy.into_iter().flat_map(flags));
     args.extend(switch.map(str::to_owned));
+    let mut earlier = current.versions.iter().chain(&current.line);
+    if earlier.any(|one| one.version == version && line::was_live(current, &[], &one.digest)) {
+        args.extend(current.version.iter().map(|live| format!("--from={live}")));
+    }
     shell_command(&args)
 }
 

@@ -21,21 +21,43 @@ pub enum Checkout<'a> {
     Revision(&'a str),
 }
 
-impl Checkout<'_> {
-    /// Returns whether `revision` is a commit that the sources lack; `false` if Git cannot tell.
-    pub(super) fn lacks(self, revision: &str) -> bool {
-        let (path, head) = match self {
-            Checkout::Path(path) => (Path::new(".").join(path), "HEAD"),
-            Checkout::Revision(head) if is_hash(head) => (".".into(), head),
-            Checkout::Revision(_) => return false,
+impl<'a> Checkout<'a> {
+    /// Returns whether Git has the sources.
+    pub(super) fn is_known(self) -> bool {
+        self.head().is_some()
+    }
+
+    /// Returns whether `revision` is a commit that the sources lack; `None` if Git cannot tell. A commit with the
+    /// same patch counts, as after a rebase or the squash merge of one commit.
+    pub(super) fn lacks(self, revision: &str) -> Option<bool> {
+        let (folder, head) = self.head().filter(|_| is_hash(revision))?;
+        let git = |fixed| Git::reader(&folder, fixed);
+        // These fail for a commit that was not fetched.
+        let is_empty = |fixed, range: String| {
+            git(fixed).args([range.as_str(), "--"]).text().is_ok_and(|commits| commits.is_empty())
+        };
+        if is_empty(
+            "rev-list --cherry-pick --right-only --no-merges",
+            format!("{head}...{revision}"),
+        ) {
+            return Some(false);
+        }
+        // A shallow clone can tell only if it reaches back to where the two have diverged.
+        let is_conclusive = git("rev-parse --is-shallow-repository").text().ok()? == "false"
+            || is_empty("rev-list --max-parents=0", format!("{revision}..{head}"));
+        is_conclusive.then_some(true)
+    }
+
+    /// Returns a folder of the repository, and the commit that has the sources.
+    fn head(self) -> Option<(PathBuf, &'a str)> {
+        let (path, head, list) = match self {
+            Checkout::Path(path) => (Path::new(".").join(path), "HEAD", "ls-tree"),
+            Checkout::Revision(head) if is_hash(head) => (".".into(), head, "ls-tree --full-tree"),
+            Checkout::Revision(_) => return None,
         };
         let folder = path.parent().filter(|_| path.is_file()).unwrap_or(&path);
-        let git = |fixed| Git::reader(folder, fixed);
-        is_hash(revision)
-            && git("ls-tree").args([head]).bytes().is_ok_and(|tracked| !tracked.is_empty())
-            && git("rev-parse --is-shallow-repository").text().is_ok_and(|is| is == "false")
-            && (git("merge-base --is-ancestor").args([revision, head]).output())
-                .is_ok_and(|output| output.code != Some(0))
+        let tracked = Git::reader(folder, list).args([head]).bytes().ok()?;
+        (!tracked.is_empty()).then(|| (folder.to_owned(), head))
     }
 }
 

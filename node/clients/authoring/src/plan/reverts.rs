@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cairn_cli::output;
 use cairn_client::channel;
-use cairn_client::compare::Downloads;
+use cairn_client::compare::{Downloads, off_thread};
 use cairn_console::editor::one_off;
 use cairn_gossip::BundleRef;
 use cairn_ruleset::plan::reverts::{self, Undoes, Undone};
@@ -171,7 +171,7 @@ pub async fn find(
             let Some(revision) = step.and_then(|step| step.authorship.revision.as_ref()) else {
                 continue;
             };
-            if checkout.is_some_and(|checkout| checkout.lacks(revision)) {
+            if checkout.is_some_and(|checkout| checkout.lacks(revision) == Some(true)) {
                 found.missing_commits.push(format!(
                     "these rules lack commit {revision}, from which {} was built; merge it first",
                     live.version.version
@@ -189,13 +189,6 @@ pub async fn find(
         Err(_) => found.unchecked = Some("it takes too long".to_owned()),
     }
     found
-}
-
-/// Leaves the caller's thread free to poll for a release.
-async fn off_thread<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Failure> {
-    tokio::task::spawn_blocking(work).await.map_err(|error| Failure::internal(error.to_string()))
 }
 
 /// Returns whether the agent must still have a version. Retention may delete any that the latest record lacks.

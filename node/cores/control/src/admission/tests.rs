@@ -102,7 +102,7 @@ fn generation_above_recovery_floor_is_admitted_even_after_withdrawal() {
     // A bridge leaves a restored record alone, but an operator can confirm it.
     let state = restored.view().unwrap();
     assert!(!state.needs_signing());
-    assert!(crate::command::release(&state, first.target, None, false).unwrap().is_some());
+    assert!(crate::command::Release::new(first.target).change(&state).unwrap().is_some());
 }
 
 #[test]

@@ -3,13 +3,12 @@
 //! Callers check them against the record that the change is based on. The coordinator accepts the change only on
 //! top of that record, so nothing can come between the check and the change.
 
-use cairn_gossip::BundleRef;
 use cairn_gossip::rollout::CONTROLLER;
-use cairn_types::channels::{Channel, Rollout};
+use cairn_types::channels::{Channel, Rollout, Step};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::Kills;
-use cairn_types::text::sanitize;
+use cairn_types::text::{sanitize, shell_word};
 
 use super::change::Change;
 use super::release;
@@ -119,20 +118,35 @@ impl Snapshot {
     }
 }
 
-/// Checks `cairn rollout VERSION --from LIVE`. A retry is accepted: it only waits for the nodes.
+/// Checks that a running rollout can complete without an operator, for a command that waits for it.
 ///
 /// # Errors
-/// Exit code 7 if another version is live or is being rolled out.
-pub fn check_release(
-    current: &Channel,
-    from: Option<&str>,
-    target: &BundleRef,
-    is_staged: bool,
-) -> Result<(), Failure> {
-    // Without steps, the command would complete a canary that another operator started.
-    let is_repeated =
-        current.digest == Some(target.digest) && (is_staged || current.rollout.is_none());
-    if is_repeated { Ok(()) } else { check_live(current, from) }
+/// Exit code 7 if it is paused, or if the channel is frozen.
+pub fn check_advancing(current: &Channel) -> Result<(), Failure> {
+    let Some((running, version)) = current.rollout.as_ref().zip(current.version.as_ref()) else {
+        return Ok(());
+    };
+    let channel = shell_word(&current.channel);
+    let (state, remedy) = match (current.frozen, running.paused) {
+        (true, _) => (
+            "frozen",
+            format!("to let it continue: cairn rollout unfreeze --channel {channel} --reason TEXT"),
+        ),
+        (false, true) => (
+            "paused",
+            format!("to deploy it to every node: {}", promote_command(&current.channel, version)),
+        ),
+        (false, false) => return Ok(()),
+    };
+    let message =
+        format!("the rollout of {version} on {channel} is {state} at {}", running.step_label());
+    Err(Failure::new(Exit::Conflict, message).hint(format!("{}; {remedy}", unchanged(current))))
+}
+
+/// Returns the command that skips the remaining steps of the rollout of `version`.
+pub fn promote_command(channel: &str, version: &str) -> String {
+    let (channel, version) = (shell_word(channel), shell_word(version));
+    format!("cairn rollout promote --all --channel {channel} --from {version} --reason TEXT")
 }
 
 /// Returns the change for `cairn rollout promote`. With `from`, returns `None` if the rollout is already past
@@ -201,7 +215,7 @@ pub fn is_running(current: &Channel, from: &str) -> Result<bool, Failure> {
     Ok(false)
 }
 
-fn check_live(current: &Channel, from: Option<&str>) -> Result<(), Failure> {
+pub(super) fn check_live(current: &Channel, from: Option<&str>) -> Result<(), Failure> {
     match from {
         Some(from) if current.version.as_deref() != Some(from) => Err(other_version(current, from)),
         _ => Ok(()),
@@ -218,17 +232,24 @@ fn other_version(current: &Channel, expected: &str) -> Failure {
 }
 
 fn conflict(current: &Channel, message: String) -> Failure {
+    Failure::new(Exit::Conflict, message).hint(unchanged(current))
+}
+
+fn unchanged(current: &Channel) -> String {
     let last = current.chain.first().map(|step| {
-        let author = if step.writer == CONTROLLER { "the leader" } else { step.actor.as_str() };
-        format!("; the last change was by {}: {}", sanitize(author), sanitize(&step.reason))
+        format!("; the last change was by {}: {}", author(step), sanitize(&step.reason))
     });
-    Failure::new(Exit::Conflict, message)
-        .hint(format!("nothing was changed{}", last.unwrap_or_default()))
+    format!("nothing was changed{}", last.unwrap_or_default())
+}
+
+/// Names the author of a change, for a message.
+pub(super) fn author(step: &Step) -> String {
+    sanitize(if step.writer == CONTROLLER { "the leader" } else { &step.actor }).into_owned()
 }
 
 #[cfg(test)]
 mod tests {
-    use cairn_gossip::{ChannelRecord, Gates, Signature, SignedDirective, Step};
+    use cairn_gossip::{BundleRef, ChannelRecord, Gates, Signature, SignedDirective, Step};
     use cairn_merkle::Digest;
 
     use super::super::change::{Author, ROLLOUT};
@@ -301,15 +322,11 @@ mod tests {
 
     #[test]
     fn a_release_needs_the_named_version_or_is_a_repetition() {
-        let passes = |current: Channel, is_staged| {
-            check_release(&current, Some("1"), &version("2"), is_staged).is_ok()
-        };
-        for is_staged in [false, true] {
-            assert!(passes(live("1"), is_staged) && passes(live("2"), is_staged));
-            assert!(!passes(live("3"), is_staged) && !passes(rolling("3", 7, 1), is_staged));
-            assert_eq!(passes(rolling("2", 7, 1), is_staged), is_staged);
-        }
-        let hint = check_release(&live("3"), Some("1"), &version("2"), false).unwrap_err().hint;
+        let release = release::Release { from: Some("1"), ..release::Release::new(version("2")) };
+        let passes = |current: Channel| release.change(&current).is_ok();
+        assert!(passes(live("1")) && passes(live("2")) && passes(rolling("2", 7, 1)));
+        assert!(!passes(live("3")) && !passes(rolling("3", 7, 1)));
+        let hint = release.change(&live("3")).unwrap_err().hint;
         assert_eq!(hint.unwrap(), "nothing was changed; the last change was by bob: a fix");
     }
 

@@ -5,13 +5,29 @@
 //! line. A canary's version joins the line when its rollout completes.
 
 use cairn_gossip::BundleRef;
-use cairn_gossip::directive::{LINE_MAX, Target};
+use cairn_gossip::directive::{LINE_MAX, PRIOR_MAX, Target};
 use cairn_merkle::Digest;
-use cairn_types::channels::Channel;
+use cairn_types::channels::{Channel, Step};
+
+use super::change::DELETE;
 
 /// Returns whether `target` is an earlier version of the line, or the baseline of the running rollout.
 pub fn is_earlier(current: &Channel, target: &Digest) -> bool {
     current.digest != Some(*target) && full_line(current).any(|version| version.digest == *target)
+}
+
+/// Returns whether `target` has completed a rollout, and is no longer the desired version. `history` has the
+/// channel's generations, newest first. It matters only if the record [`may_have_forgotten`] a version.
+pub fn was_live(current: &Channel, history: &[Step], target: &Digest) -> bool {
+    let since_deletion = history.iter().take_while(|step| step.writer != DELETE);
+    let completed = since_deletion.filter(|step| step.step.is_none()).map(|step| step.digest);
+    let recorded = current.versions.iter().chain(&current.line).map(|version| version.digest);
+    current.digest != Some(*target) && recorded.chain(completed).any(|digest| digest == *target)
+}
+
+/// Returns whether the record's list of versions that were live is full.
+pub fn may_have_forgotten(current: &Channel) -> bool {
+    current.versions.len() > PRIOR_MAX
 }
 
 pub fn place(current: &Channel, target: &Digest) -> Target {

@@ -15,6 +15,7 @@ pub mod guard;
 pub mod kill;
 pub mod line;
 pub mod lockout;
+pub mod missed_games;
 mod outcome;
 pub mod pending;
 pub mod plan;
@@ -25,9 +26,10 @@ mod rollback;
 pub mod uses;
 
 pub use change::{Author, BRIDGE, Change, DELETE, KEEP_VERSION, ROLLBACK, ROLLOUT, WITHDRAWN};
-pub use channels::{fleet_channels, is_blank};
+pub use channels::{check_default_channel, fleet_channels, is_blank};
 pub use outcome::{Goal, NodeProgress, State, Tally, absent_at_timeout, unreached};
-pub use release::{Planner, delete, freeze, pause, promote, release, rollback};
+pub use release::{Planner, Release, delete, freeze, pause, promote, rollback};
 pub use rollback::{
-    Caller, abort, previous, receipt, reverted_without_quarantine, rollback_target, unsynchronized,
+    Caller, RollbackRequest, abort, already_rolled_back, needs_override, previous,
+    reverted_without_quarantine, rollback_target, unsynchronized,
 };
