@@ -1,7 +1,7 @@
-//! Two designers with their own checkouts: a plan says whose work it undoes.
+//! Two designers with their own checkouts: a plan says whose work it undoes, and `rollout` refuses an outdated one.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cairn_harness::blocking::Cli;
 use cairn_harness::files::{copy, folder};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::editor::{Browser, contains};
 use super::launch::{Server, solo};
-use crate::cairn;
+use crate::{CAIRN, cairn};
 
 const RULES: &str = r#"ruleset "hunt" {
   dialect = 1
@@ -122,7 +122,12 @@ fn plan_and_rollout_name_reverted_releases_and_rolled_back_values() {
     assert_eq!(reverts(&cli, "alice"), [json!(["spawns", "1.0.3", "alice", true])]);
     cli.run("plan alice")
         .prints(&["6 → 60 brings back 1.0.3 by alice, which was rolled back: “crashes”"]);
-    assert!(!cli.run("rollout 1.0.0 --reason deliberate").exits(0).text().contains("revert"));
+    assert!(
+        !cli.run("rollout 1.0.0 --from 1.0.1 --reason deliberate")
+            .exits(0)
+            .text()
+            .contains("revert")
+    );
     check_reviews_during_a_rollout(&cli);
 }
 
@@ -136,7 +141,7 @@ fn check_reviews_during_a_rollout(cli: &Cli) {
     }
     let commit = git.ok("rev-parse HEAD");
     cli.ok(&format!("publish alice --version 1.1.0 --revision {}", commit.trim()));
-    cli.ok("rollout 1.1.0 --steps 50%,100% --manual --reason canary");
+    cli.ok("rollout 1.1.0 --steps 50%,100% --manual --override --reason canary");
     let shown =
         ["the rollout of 1.1.0", "hosts, which have 1.0.0", "spawns", "canaries, which have 1.1.0"];
     let plan = cli.run("plan alice").exits(0).text();
@@ -162,11 +167,127 @@ fn check_reviews_during_a_rollout(cli: &Cli) {
     contains(&browser.get("/pending?channel=hunt/prod"), &shown);
     browser.fill("/edit/param/spawns", "default=7").returns(303);
     contains(&browser.get("/edit/param/spawns"), &["1.1.0 (canaries only)"]);
-    let said = cli.run("rollout 1.1.1 --reason all").exits(0).text();
+    let said = cli.run("rollout 1.1.1 --override --reason all").exits(0).text();
     let (before_recording, after) = said.split_once("this ends the staged rollout").unwrap();
     contains(before_recording, &[shown[0]]);
     contains(after, &["lack commit"]);
     assert!(said.contains("1.1.0 → 1.1.1") || said.contains("summary takes too long"), "{said}");
+}
+
+/// A checkout of the rules, in which a job publishes and releases.
+struct Job {
+    cli: Cli,
+    git: Cli,
+    rules: PathBuf,
+}
+
+impl Job {
+    fn new(cli: &Cli, home: &Path, name: &str) -> Job {
+        let cli =
+            cli.dir(home.join(name)).env("CAIRN_ACTOR", name).env("GIT_CONFIG_GLOBAL", "/dev/null");
+        let git =
+            cli.program("git").args(&format!("-c user.name={name} -c user.email=a@example.com"));
+        Job { cli, git, rules: home.join(name) }
+    }
+
+    fn commit(&self, old: &str, new: &str) {
+        edit(&self.rules, ".", &[(old, new)]);
+        self.git.ok("commit -am edit");
+    }
+
+    /// Publishes `HEAD`, and returns the command that releases it.
+    fn publish(&self, version: &str) -> Cli {
+        let commit = self.git.ok("rev-parse HEAD");
+        self.cli.ok(&format!("publish . --version {version} --revision {}", commit.trim()));
+        self.cli.args(&format!("rollout {version} --reason job-{version}"))
+    }
+
+    /// Runs the command at the end of a refusal in a shell.
+    fn insist(&self, refusal: &str) {
+        let (_, arguments) = refusal.rsplit_once(": cairn ").expect(refusal);
+        self.cli.program("sh").ok(&["-c", &format!("\"$0\" {arguments}"), CAIRN]);
+    }
+}
+
+#[test]
+#[ignore = "needs git"]
+fn an_outdated_checkout_or_an_old_job_undoes_no_release() {
+    let _slot = slot::take();
+    let home = folder(&[("alice/a.rules.hcl", RULES)]);
+    let home = home.path();
+    let server = Server::agent(home, &solo(home, "hunt/prod"));
+    let live = || server.request("GET /v1/channels/hunt/prod").json();
+    let [alice, bob, shallow] =
+        ["alice", "bob", "shallow"].map(|name| Job::new(&server.cli, home, name));
+    alice.git.ok("init -b main");
+    alice.git.ok("add .");
+    alice.git.ok("commit -m first");
+    let first = alice.publish("1.0.0");
+    first.ok("");
+    alice.git.ok("clone . ../bob");
+
+    // A hotfix in two commits, and a release that changes nothing. Bob has fetched neither.
+    alice.commit("= 3", "= 2");
+    alice.commit("weight = 5", "weight = 6");
+    alice.publish("1.0.1").ok("");
+    alice.commit("ruleset", "# The hunt.\nruleset");
+    alice.publish("1.0.2").ok("");
+    bob.commit("Hello", "Welcome");
+    let outdated = bob.publish("1.1.0");
+    let refusal = ["1.1.0 lacks commit", "would undo 1.0.1 by alice (“job-1.0.1”)"];
+    outdated.fails(7, "", &refusal);
+    bob.git.ok("fetch");
+    outdated.fails(7, "--from 1.0.2 --plan", &refusal);
+    // Outside the repository, Git cannot tell.
+    outdated.dir(home).run("--plan").exits(0).prints(&["reverts 1.0.1"]);
+    let console = bob.cli.spawn("console --port 0");
+    let form = Browser::open(&console).get("/do/release?channel=hunt/prod&version=1.1.0");
+    contains(&form, &[refusal[1], "name=\"override\""]);
+    assert_eq!(live()["version"], "1.0.2");
+
+    // A squash merge lacks the commits, but has their changes.
+    bob.git.ok("merge --squash origin/main");
+    bob.git.ok("commit -m squashed");
+    bob.publish("1.1.1").ok("");
+    // A revert has the commit, also where a shallow clone cannot show that.
+    bob.git.ok("revert --no-edit HEAD");
+    bob.git.ok(&["clone", "--depth=1", &format!("file://{}", bob.rules.display()), "../shallow"]);
+    shallow.publish("1.1.2").ok("--plan");
+    let latest = bob.publish("1.1.2");
+    latest.ok("");
+
+    // A rebased commit counts as merged, so it can be reverted.
+    bob.git.ok("switch -c fix");
+    bob.commit("0 20", "0 21");
+    bob.publish("1.1.3").ok("");
+    bob.git.ok("switch main");
+    bob.commit("weight = 5", "weight = 4");
+    bob.git.ok("cherry-pick fix");
+    bob.git.ok("revert --no-edit HEAD");
+    bob.publish("1.1.4").ok("");
+
+    // A canary's change is protected, unless its rollout is paused.
+    bob.commit("= 3", "= 9");
+    bob.publish("2.0.0").ok("--steps 50%,100% --bake 1h");
+    bob.git.ok("switch -c hotfix HEAD~");
+    bob.commit("Welcome", "Hi");
+    let backport = bob.publish("0.9.0");
+    backport.fails(7, "", &["would undo 2.0.0 by bob"]);
+    bob.cli.ok("rollout pause --reason doubts");
+    backport.ok("");
+    backport.ok("");
+
+    // Each refusal prints a command that works, with the same steps.
+    let refusal = first.stderr(7, "");
+    contains(&refusal, &["would undo the release of 0.9.0 by bob: job-0.9.0", "--from 0.9.0"]);
+    latest.exits(7, "");
+    assert_eq!(live()["version"], "0.9.0");
+    alice.insist(&refusal);
+    assert_eq!(live()["version"], "1.0.0");
+    alice.commit("0 20", "0 22");
+    alice.publish("3.0.0").ok("");
+    bob.insist(&bob.publish("3.0.1").stderr(7, "--steps 50%,100% --manual"));
+    assert_eq!((&live()["version"], &live()["rollout"]["paused"]), (&json!("3.0.1"), &json!(true)));
 }
 
 #[test]

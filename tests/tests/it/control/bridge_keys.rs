@@ -79,7 +79,7 @@ async fn bridge_rolls_back_without_a_controller_key() -> Result<()> {
     bridge.ok("rollback --reason test").await?;
     cluster.assert_live(PROD, "5.0.0").await?;
 
-    bridge.ok(&format!("rollout 1.0.0 {LONG_CANARY} --reason test")).await?;
+    bridge.ok(&format!("rollout 1.0.0 --from 5.0.0 {LONG_CANARY} --reason test")).await?;
     bridge.ok("rollback --to 4.0.0 --reason test").await?;
     cluster.assert_live(PROD, "4.0.0").await
 }

@@ -97,8 +97,29 @@ async fn repeating_a_rollout_command_follows_the_running_rollout() -> Result<()>
     cli.ok(CANARY).await?;
     let mut watch = cli.spawn(&format!("{CANARY} --watch -o json"))?;
     watch.line(|_| true).await?;
+    let without_steps = async |version: &str| {
+        let mut command = cli.spawn(&format!("rollout {version} --reason test"))?;
+        command.until_stderr("is at step 1 of 2").await?;
+        anyhow::Ok(command)
+    };
+    let waiting = without_steps("2.0.0").await?;
     ensure!(cluster.generation(PROD).await? == generation, "a new generation was written");
 
+    cli.ok("rollout pause --reason doubts").await?;
+    waiting.exits(exit::CONFLICT).await?;
+    let error = cli.stderr(exit::CONFLICT, "rollout 2.0.0 --reason test").await?;
+    let parts = ["is paused", "doubts", "promote --all --channel hunt/prod --from 2.0.0"];
+    ensure!(parts.iter().all(|part| error.contains(part)), "{error}");
+    cli.ok("rollout resume --reason test").await?;
+
+    let waiting = without_steps("2.0.0").await?;
     cli.ok("rollout abort --reason test").await?;
-    watch.exits(exit::ROLLED_BACK).await.map(drop)
+    waiting.exits(exit::ROLLED_BACK).await?;
+    watch.exits(exit::ROLLED_BACK).await?;
+
+    cluster.start_canary(0, "3.0.0").await?;
+    let waiting = without_steps("3.0.0").await?;
+    cli.ok("rollout promote --all --reason test").await?;
+    waiting.exits(exit::OK).await?;
+    cluster.assert_live(PROD, "3.0.0").await
 }

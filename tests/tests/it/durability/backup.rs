@@ -79,7 +79,7 @@ async fn copy_of_an_embedded_controller_restores_a_fleet() -> Result<()> {
     cluster.start_together().await?;
     backed_up.await_restored(&cluster).await?;
     decisions::roll_back(&cluster, "5.0.0").await?;
-    cluster.release(PROD, "2.0.0").await
+    cluster.cli(0)?.channel(PROD).ok("rollout 2.0.0 --from 5.0.0 --reason test").await.map(drop)
 }
 
 /// Stops a node, and starts it with a copy of `backup` or with an empty disk.

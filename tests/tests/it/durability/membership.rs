@@ -102,7 +102,8 @@ async fn rebuilt_controller_locks_its_hosts_out_unless_it_is_given_their_fleet()
     cluster.agents[added].set_seeds(seeds);
     cluster.agents[added].start().await?;
     eventually(async || {
-        let warning = cluster.cli(0)?.stderr(exit::OK, "rollout 2.0.0 --reason test").await?;
+        let warning =
+            cluster.cli(0)?.stderr(exit::OK, "rollout 2.0.0 --from 3.0.0 --reason test").await?;
         assert_contains(&warning, &["warning:", "locked out", "node-1"])
     })
     .await?;

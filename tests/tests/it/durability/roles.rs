@@ -59,7 +59,7 @@ async fn agent_refers_to_controller_that_operates_unserved_channel() -> Result<(
     let api = member["api"].as_str().context("the controller has no API address")?;
     for command in [
         "publish hunt-1.0.0 --version 3.0.0",
-        "rollout 1.0.0 --reason test",
+        "rollout 1.0.0 --from 2.0.0 --reason test",
         "rollback --reason test",
     ] {
         let error = agent.stderr(exit::USAGE, command).await?;

@@ -130,7 +130,9 @@ async fn a_release_of_an_earlier_version_is_no_rollback() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster("reload = 'echo -n $CAIRN_ROLLBACK >> kinds'").await?;
     let cli = cluster.cli(0)?;
-    for command in ["rollout 2.0.0", "rollout 1.0.0", "rollback", "rollout 1.0.0 --override"] {
+    for command in
+        ["rollout 2.0.0", "rollout 1.0.0 --from 2.0.0", "rollback", "rollout 1.0.0 --override"]
+    {
         cli.ok(&format!("{command} --reason test")).await?;
     }
     cluster.assert_file("lobby/kinds", "00010")

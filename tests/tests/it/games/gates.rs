@@ -33,7 +33,7 @@ async fn breaking_change_to_used_trigger_is_refused_or_fails_canary() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn forced_canary_does_not_exempt_unstaged_release() -> Result<()> {
+async fn a_forced_canary_is_not_completed_by_an_unstaged_release() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(&[&[], &[]]).await?;
     let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 2)?);
@@ -44,10 +44,9 @@ async fn forced_canary_does_not_exempt_unstaged_release() -> Result<()> {
     cli.ok(&format!("{staged} --allow-breaking")).await?;
     cli.ok(staged).await?;
 
-    assert_contains(&cli.stderr(exit::FINDINGS, "rollout 2.0.0 --reason test").await?, &["luck"])?;
-    cluster.assert_serves(2, PROD, "1.0.0").await?;
-    let notes = cli.stderr(exit::OK, "rollout 2.0.0 --allow-breaking --reason test").await?;
-    assert_contains(&notes, &["this ends the staged rollout"])
+    let error = cli.stderr(exit::TIMEOUT, "rollout 2.0.0 --timeout 3s --reason test").await?;
+    assert_contains(&error, &["still running", "rollout promote --all"])?;
+    cluster.assert_serves(2, PROD, "1.0.0").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

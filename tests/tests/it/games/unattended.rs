@@ -57,7 +57,6 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     let service = job.env("DEADLINE", "1s").env("REQUESTS", "5").env("SLOWDOWN", "3x");
     let idle = service.exits(exit::ROLLED_BACK, "next 2.0.0 test").await?;
     assert_contains(&idle, &["0 of 5 requests", "--max-slowdown lacks durations"])?;
-    assert_contains(&night, &["no commit is known for the live version 1.0.0"])?;
     cluster.await_live(PROD, "1.0.0").await?;
 
     let mut game = Game::connect(&cluster, 0)?;
@@ -70,8 +69,9 @@ async fn the_documented_pipeline_repeats_only_an_inconclusive_rollout() -> Resul
     job.ok("next 2.0.0 test").await?;
     job.exits(exit::CONFLICT, "next 2.0.0-rc.1 test").await?;
     git.ok("checkout HEAD~").await?;
+    edit("weight = 2 ", "weight = 2 ").await?;
     let outdated = job.exits(exit::CONFLICT, "next 2.1.0 test").await?;
-    assert_contains(&outdated, &["lacks the commit"])?;
+    assert_contains(&outdated, &["lacks commit", "would undo 2.0.0"])?;
     git.ok("checkout -").await?;
 
     let mut harmful = job.spawn("next 3.0.0 test")?;
