@@ -582,7 +582,7 @@ fn a_spec_that_would_remove_a_hotfix_gives_the_command_and_warns_if_it_is_a_helm
         let plain = report((&current, &[]), &status(""), "1.0.0");
         let message = ledger.explain(plain, &last, (&current, history), &status("")).message;
         assert!(
-            message.ends_with("`cairn rollout 1.0.0 --channel=h/p --reason TEXT`"),
+            message.ends_with("`cairn rollout 1.0.0 --channel=h/p --from=9.0.0 --reason TEXT`"),
             "{message}"
         );
         assert_eq!(ledger.warning(&current, history, 0).is_some(), warns);

@@ -74,9 +74,10 @@ async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
 
     bob.ok(&format!("{staged} --reason test")).await?;
     alice.ok("rollout pause --reason test").await?;
-    for command in ["rollout resume", "rollout promote", "rollout promote --all", "rollout 2.0.0"] {
+    for command in ["rollout resume", "rollout promote", "rollout promote --all"] {
         refused(&alice, command, "alice published 2.0.0").await?;
     }
+    alice.exits(exit::CONFLICT, "rollout 2.0.0 --reason test").await?;
     bob.ok("rollout promote --all --reason test").await?;
     cluster.assert_live(PROD, "2.0.0").await?;
     for command in ["kill pay", "rollback --break-glass", "rollout unfreeze"] {
@@ -100,9 +101,9 @@ async fn publisher_can_stop_and_roll_back_but_not_release() -> Result<()> {
     alice.ok("rollout unfreeze --reason test").await?;
 
     // A rollout that interrupts a staged rollback is still a release.
-    bob.ok("rollout 2.0.0 --override --reason test").await?;
+    bob.ok("rollout 2.0.0 --from 1.0.0 --override --reason test").await?;
     alice.ok(&format!("rollback {steps}")).await?;
-    bob.ok(&format!("rollout 3.0.0 --override {steps}")).await?;
+    bob.ok(&format!("rollout 3.0.0 --from 1.0.0 --override {steps}")).await?;
     refused(&alice, "rollout promote --all", "alice published 3.0.0").await?;
     bob.ok("rollout promote --all --reason test").await?;
     let reason = "alice published 2.0.0, and cannot also release it; \

@@ -160,8 +160,10 @@ async fn a_revoked_publisher_blocks_releases_but_not_rollbacks() -> Result<()> {
     let mut cluster = Cluster::embedded().await?;
     revoke_publisher(&mut cluster).await?;
     for version in ["4.0.0", "1.0.0"] {
-        let refusal =
-            cluster.cli(0)?.stderr(2, &format!("rollout {version} --reason test")).await?;
+        let refusal = cluster
+            .cli(0)?
+            .stderr(2, &format!("rollout {version} --from 3.0.0 --reason test"))
+            .await?;
         ensure!(refusal.contains("published by the key leaver (revoked)"), "{refusal}");
     }
     cluster.stop_all().await?;
@@ -175,9 +177,12 @@ async fn a_revoked_publisher_blocks_releases_but_not_rollbacks() -> Result<()> {
         ensure!(printed.contains(&format!("{version} was published by `leaver`")), "{printed}");
         cluster.assert_live(PROD, version).await?;
     }
-    for version in ["4.0.0", "2.0.0"] {
+    for (version, live) in [("4.0.0", "1.0.0"), ("2.0.0", "4.0.0")] {
         cluster.cli(0)?.ok(&format!("publish hunt-{version} --version {version}")).await?;
-        cluster.cli(0)?.ok(&format!("rollout {version} --reason test --override")).await?;
+        cluster
+            .cli(0)?
+            .ok(&format!("rollout {version} --from {live} --reason test --override"))
+            .await?;
         cluster.await_convergence().await?;
     }
     Ok(())

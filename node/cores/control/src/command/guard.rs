@@ -4,7 +4,7 @@
 //! top of that record, so nothing can come between the check and the change.
 
 use cairn_gossip::rollout::CONTROLLER;
-use cairn_types::channels::{Channel, Rollout, Step};
+use cairn_types::channels::{Channel, Rollout};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::kills::Kills;
@@ -237,14 +237,9 @@ fn conflict(current: &Channel, message: String) -> Failure {
 
 fn unchanged(current: &Channel) -> String {
     let last = current.chain.first().map(|step| {
-        format!("; the last change was by {}: {}", author(step), sanitize(&step.reason))
+        format!("; the last change was by {}: {}", sanitize(step.author()), sanitize(&step.reason))
     });
     format!("nothing was changed{}", last.unwrap_or_default())
-}
-
-/// Names the author of a change, for a message.
-pub(super) fn author(step: &Step) -> String {
-    sanitize(if step.writer == CONTROLLER { "the leader" } else { &step.actor }).into_owned()
 }
 
 #[cfg(test)]

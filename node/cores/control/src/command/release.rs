@@ -10,7 +10,7 @@ use cairn_types::status::Status;
 use cairn_types::text::{sanitize, shell_command};
 
 use super::change::{Change, DELETE, ROLLBACK, ROLLOUT};
-use super::{guard, line, plan};
+use super::{guard, line, plan, quarantine};
 
 /// A requested rollout strategy, with the inputs for choosing its canaries.
 #[derive(Clone, Debug)]
@@ -108,11 +108,10 @@ impl Release<'_> {
     fn check_quarantine(&self, current: &Channel) -> Result<(), Failure> {
         let entry = current.quarantined.iter().find(|one| one.digest == self.target.digest);
         let Some(entry) = entry.filter(|_| !self.overrides) else { return Ok(()) };
-        let is_its_rollback =
-            |step: &&Step| goes_back(step) && step.reason.starts_with(&entry.reason);
-        let rollback = current.chain.iter().chain(self.history).find(is_its_rollback);
-        let undone =
-            rollback.map(|step| format!("it would undo a rollback by {}; ", guard::author(step)));
+        let steps = if self.history.is_empty() { &current.chain[..] } else { self.history };
+        let rollback = quarantine::rollback_of(entry, steps);
+        let undone = rollback
+            .map(|step| format!("it would undo a rollback by {}; ", sanitize(step.author())));
         let message = format!("{} was rolled back: {}", entry.version, sanitize(&entry.reason));
         Err(Failure::usage(message).hint(undone.unwrap_or_default() + &self.override_hint(current)))
     }
@@ -136,8 +135,8 @@ impl Release<'_> {
             (false, Some(_)) => "the running rollout of",
             (false, None) => "the release of",
         };
-        let by =
-            latest.map(|step| format!(" by {}: {}", guard::author(step), sanitize(&step.reason)));
+        let by = latest
+            .map(|step| format!(" by {}: {}", sanitize(step.author()), sanitize(&step.reason)));
         let message = format!(
             "{} was released on {} before, and releasing it again would undo {undone} {live}{}",
             self.target.version,
