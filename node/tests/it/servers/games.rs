@@ -131,6 +131,7 @@ fn nothing_succeeds_until_the_games_directory_has_the_version() {
     assert_eq!(reader.pin().generation, 2);
 
     fs::remove_file(&images).unwrap();
+    reader.idle();
     agent.run(&format!("{rollback} 60s")).ok();
     until(|| reader.tick().is_ok() && reader.pin().generation == 3);
     until(|| agent.run("status --check").code() == Some(0));

@@ -268,6 +268,7 @@ fn disabled_rule_is_reported_by_every_interface_until_unkill() {
     // A running game picks up the kill switch within a few ticks.
     until(|| reader.tick().unwrap());
     assert_eq!(sdk_eval(&state, &reader), (vec!["cheer".to_owned()], vec!["drop".to_owned()]));
+    reader.idle();
     // An SDK that predates kill switches sees the counter change and rereads an unchanged record.
     assert_eq!(std::fs::read(record_path(&state, CHANNEL)).unwrap(), record);
     assert!(counter() > 1 && counter() & ((1 << GENERATION_BITS) - 1) == 1, "{:x}", counter());

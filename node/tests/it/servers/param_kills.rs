@@ -85,6 +85,7 @@ fn await_in_game(game: &mut Reader, herd: i64, motd: &str) {
     let context = Context::new(version, version.trigger("wave").unwrap()).unwrap();
     Evaluator::interpreted(version).unwrap().eval(&context, &mut outcome).unwrap();
     assert_eq!(outcome.fired(version).count(), usize::from(herd == 900));
+    game.idle();
 }
 
 fn running(cli: &Cli) -> Vec<Value> {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
+use std::io::Read as _;
 use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
+use std::os::unix::net::UnixListener;
 use std::ptr::{null, null_mut};
 
 use cairn_c::abi::cairn_status::CAIRN_OK;
@@ -14,6 +16,7 @@ use cairn_c::{
 };
 use cairn_harness::blocking::until;
 use cairn_sdk::live::{LiveRecord, generation_path, record_path, word};
+use cairn_sdk::report::{Report, with_address};
 use cairn_sdk::{Kills, kills};
 
 use crate::calls::{Rules, text, write_version};
@@ -212,4 +215,35 @@ fn the_texts_of_earlier_versions_stay_until_a_change_is_reported() {
     assert!(numbers.into_iter().all(|number| text(number) == first.version));
     // SAFETY: The request is open.
     unsafe { cairn_request_end(stream, true) };
+}
+
+#[test]
+fn a_quiet_stream_is_stalled_on_a_replaced_version_only_if_it_has_pinned_content() {
+    for has_pinned in [false, true] {
+        let rules = Rules::open();
+        let ((stream, _), mut content) = (rules.request(true), null());
+        if has_pinned {
+            // SAFETY: An open handle, and a writable output pointer.
+            unsafe {
+                assert_eq!(cairn_pin(rules.0, &raw mut content), CAIRN_OK);
+                cairn_unpin(content);
+            }
+        }
+        let listener = with_address(rules.1.path(), |path| UnixListener::bind(path)).unwrap();
+        let (mut link, _) = listener.accept().unwrap();
+        let mut reports = std::iter::from_fn(|| {
+            let mut length = [0; 4];
+            link.read_exact(&mut length).unwrap();
+            let mut body = vec![0; u32::from_le_bytes(length) as usize];
+            link.read_exact(&mut body).unwrap();
+            Report::decode(&body).unwrap()
+        });
+        assert!(!reports.find(|one| one.activity().is_some()).unwrap().is_stalled());
+        rules.activate(image_of("earlier"), 2);
+        let is_outdated =
+            |one: &Report| one.loaded().is_some_and(|it| it.version != one.game.digest);
+        assert_eq!(reports.find(is_outdated).unwrap().is_stalled(), has_pinned);
+        // SAFETY: The request is open.
+        unsafe { cairn_request_end(stream, true) };
+    }
 }

@@ -68,8 +68,8 @@ async fn waits_end_with_the_last_activation_and_name_a_dead_node() -> Result<()>
 
     cluster.agents[1].kill().await?;
     let mut rollback = cli.spawn("rollback --reason test -o json")?;
-    let line = rollback.until_stderr("1.0.0 is active on 1/2 nodes").await?;
-    ensure!(line.contains("waiting for node-1"), "{line}");
+    let line = rollback.until_stderr("1.0.0 is active on every host that answers (1/2").await?;
+    ensure!(line.contains("silent: node-1"), "{line}");
     Ok(())
 }
 

@@ -69,6 +69,7 @@ async fn unused_breaking_change_warns_and_rollback_is_never_refused() -> Result<
     await_users(&cluster, 0).await?;
     cluster.cli(1)?.ok(r#"eval --trigger open --context {"level":1,"luck":1}"#).await?;
     await_users(&cluster, 1).await?;
+    game.0.idle();
     cli.ok("rollback --reason test").await?;
     cluster.assert_live(PROD, "2.0.0").await
 }

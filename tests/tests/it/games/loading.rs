@@ -12,7 +12,7 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::net::UnixStream;
 
 use super::{Game, await_finding, await_games, cluster_with_baseline, program, publish};
-use crate::control::fixture::{PROD, assert_contains, eventually};
+use crate::control::fixture::{PROD, assert_contains, eventually, exit};
 
 const CODE: &str = "game_cannot_load";
 
@@ -34,8 +34,11 @@ async fn commands_and_findings_name_a_game_until_it_recovers() -> Result<()> {
     let named = ["node-1", &program, "not a regular file"];
 
     fs::create_dir(&kills)?;
-    cluster.release(PROD, "2.0.0").await?;
+    let rollout = "rollout 2.0.0 --reason test";
+    cli.exits(exit::TIMEOUT, &format!("{rollout} --timeout 4s")).await?;
     await_finding(&cluster, CODE, &named).await?;
+    assert_contains(&cli.stderr(exit::TIMEOUT, &format!("{rollout} --timeout 2s")).await?, &named)?;
+    assert_contains(&cli.stderr(exit::OK, &format!("{rollout} --allow-breaking")).await?, &named)?;
     assert_contains(&cli.run("status --check --strict").await?.try_exits(3)?.text(), &named)?;
     cli.stderr(5, "kill loot --reason test --timeout 4s").await?;
     for agent in [0, 1] {
@@ -43,6 +46,7 @@ async fn commands_and_findings_name_a_game_until_it_recovers() -> Result<()> {
             .await?;
     }
     ensure!(Game::open(&state)?.0.pin().kills().contains("loot"));
+    // The game still has the version that this returns to.
     assert_contains(&cli.stderr(0, "rollback --reason test").await?, &named)?;
 
     // A game that lacks only the version gets kill switches.
@@ -55,7 +59,19 @@ async fn commands_and_findings_name_a_game_until_it_recovers() -> Result<()> {
 
     symlink(state.join("images"), view.join("images"))?;
     await_finding(&cluster, CODE, &[]).await?;
-    game.await_state("1.0.0", &[]).await
+    game.await_state("1.0.0", &[]).await?;
+
+    // A rollback waits for a game that cannot leave the bad version, even if it is idle.
+    publish(&cluster, "3.0.0", &[]).await?;
+    cluster.release(PROD, "3.0.0").await?;
+    game.await_state("3.0.0", &[]).await?;
+    game.0.idle();
+    fs::remove_file(view.join("images"))?;
+    let mut rollback = cli.spawn("rollback --from 3.0.0 --reason test --timeout 60s")?;
+    let line = rollback.until_stderr("waiting for the games on node-1").await?;
+    assert_contains(&line, &["cannot load", &program])?;
+    symlink(state.join("images"), view.join("images"))?;
+    rollback.exits(exit::OK).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,15 +1,13 @@
 //! The agent's handling of game reports, including malformed reports.
 
-use std::cell::RefCell;
-
 use anyhow::{Result, ensure};
 use cairn_harness::{http, slot};
 use cairn_sdk::report::{self, Batch, Count, Report, socket_path};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
-use super::{Game, await_evaluations, cluster_with_baseline, publish};
-use crate::control::fixture::{PROD, assert_contains, eventually};
+use super::{Game, await_evaluations, await_finding, await_games, cluster_with_baseline, publish};
+use crate::control::fixture::{PROD, assert_contains, eventually, exit};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<()> {
@@ -51,32 +49,38 @@ async fn metrics_name_rules_and_items_and_status_shows_a_stuck_game() -> Result<
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stream_that_uses_a_replaced_version_is_stuck_and_a_quiet_one_is_not() -> Result<()> {
+async fn rollback_and_kill_wait_for_a_stream_and_a_hung_game_but_not_for_an_idle_one() -> Result<()>
+{
     let _slot = slot::take();
-    let cluster = cluster_with_baseline(&[&[]]).await?;
-    cluster.cli(0)?.ok("status --check --strict").await?;
-    let mut games = [Game::connect(&cluster, 0)?, Game::connect(&cluster, 1)?];
-    let _streams = games.each_mut().map(|game| {
-        let mut stream = game.0.request();
-        stream.set_long_lived();
-        game.play(0..1);
-        stream
-    });
+    let cluster = cluster_with_baseline(&[&[], &[]]).await?;
     publish(&cluster, "2.0.0", &[]).await?;
     cluster.release(PROD, "2.0.0").await?;
+    let (cli, connect) = (cluster.cli(0)?, |agent| Game::connect(&cluster, agent));
+    let [mut idle, mut streaming, mut hung] = [connect(0)?, connect(1)?, connect(2)?];
+    let _streams = [&mut idle, &mut streaming].map(|game| {
+        let mut stream = game.0.request();
+        stream.set_long_lived();
+        stream
+    });
+    idle.0.idle();
+    for agent in 0..3 {
+        await_games(&cluster, agent, true).await?;
+    }
 
-    let [_quiet, busy] = games;
-    let busy = RefCell::new(busy);
-    eventually(async || {
-        busy.borrow_mut().play(0..1);
-        let status = cluster.cli(0)?.exits(3, "status --check --strict").await?;
-        assert_contains(&status, &["node-1", "a game is stuck on version 1.0.0"])
-    })
-    .await?;
-    ensure!(cluster.metric(0, "cairn_games_stuck").await? == 0.0);
-    let mut busy = busy.into_inner();
-    busy.await_version("2.0.0").await?;
-    eventually(async || cluster.cli(0)?.ok("status --check --strict").await.map(drop)).await
+    let rollback = "rollback --from 2.0.0 --reason test";
+    let mut waiting = cli.spawn(&format!("{rollback} --timeout 120s"))?;
+    let line = waiting.until_stderr("waiting for the games on node-1").await?;
+    assert_contains(&line, &["only streams are open, on 2.0.0"])?;
+    await_finding(&cluster, "game_stuck", &["node-1", "node-2", "stuck on version 2.0.0"]).await?;
+    for (command, cause) in [(rollback, "hung on 2.0.0"), ("kill loot --reason test", "stuck on")] {
+        let error = cli.stderr(exit::TIMEOUT, &format!("{command} --timeout 4s")).await?;
+        assert_contains(&error, &["games lack it on node-1 (", "node-2 (", cause])?;
+        ensure!(!error.contains("node-0 ("), "{error}");
+    }
+
+    streaming.await_version("1.0.0").await?;
+    hung.await_version("1.0.0").await?;
+    waiting.exits(exit::OK).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

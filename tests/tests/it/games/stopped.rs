@@ -1,42 +1,88 @@
 //! Games that get no changes, because their agent has stopped or does not serve them.
 
 use anyhow::{Result, ensure};
-use cairn_harness::slot;
+use cairn_harness::{Port, slot};
 use cairn_sdk::{Reader, Scope, Version};
 use serde_json::json;
 
 use super::{Game, await_finding, await_games, cluster_with_baseline, publish, request};
-use crate::control::fixture::{Cluster, PROD, Role, assert_contains, eventually, items};
+use crate::control::fixture::{
+    Cli, Cluster, Node, PROD, Role, assert_contains, eventually, exit, find, items,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_name_a_stopped_agent_until_it_returns_unless_its_games_ended_first() -> Result<()>
+async fn rollback_and_kill_wait_for_a_stopped_agent_whose_host_is_up_and_runs_games() -> Result<()>
 {
+    const STRANDED: usize = 1;
+    // Its proxy does not refuse connections.
+    const SILENT: usize = 2;
+    const RETIRED: usize = 3;
     let _slot = slot::take();
-    let mut cluster = cluster_with_baseline(&[&[], &[]]).await?;
+    let mut cluster = cluster_with_baseline(&[]).await?;
+    let ports = [Some(Port::reserve()?), None, Some(Port::reserve()?)];
+    for port in &ports {
+        let mut node = Node::new(Role::SeedsOnly, &[PROD]);
+        if let Some(port) = port {
+            node = node.on_host(Cli::new("env"), port.address());
+        }
+        let agent = cluster.prepare(node).await?;
+        cluster.start(agent).await?;
+    }
     publish(&cluster, "2.0.0", &[(">= 10", ">= 11")]).await?;
+    publish(&cluster, "3.0.0", &[(">= 10", ">= 12")]).await?;
     cluster.release(PROD, "2.0.0").await?;
-    let mut stranded = Game::connect(&cluster, 1)?;
-    let retired = Game::connect(&cluster, 2)?;
-    await_games(&cluster, 1, true).await?;
-    await_games(&cluster, 2, true).await?;
-    retired.0.close();
-    await_games(&cluster, 2, false).await?;
-    cluster.stop(1).await?;
-    cluster.stop(2).await?;
+    let mut games = Vec::new();
+    for agent in [STRANDED, SILENT, RETIRED] {
+        let mut game = Game::connect(&cluster, agent)?;
+        game.0.idle();
+        games.push(game);
+        await_games(&cluster, agent, true).await?;
+    }
+    games.remove(2).0.close();
+    await_games(&cluster, RETIRED, false).await?;
+    for agent in [STRANDED, SILENT, RETIRED] {
+        cluster.stop(agent).await?;
+    }
 
-    let kill = cluster.cli(0)?.json("kill loot --reason test").await?;
-    ensure!(kill["stopped"] == json!(["node-1"]) && kill["nodes"] == 1, "{kill}");
+    // The games keep a good version through a release and its rollback.
+    let cli = cluster.cli(0)?;
+    cli.ok("rollout 3.0.0 --reason test").await?;
+    let rollback = cli.json("rollback --from 3.0.0 --reason test").await?;
+    ensure!(rollback["stopped"] == json!(["node-1", "node-2"]), "{rollback}");
+    eventually(async || {
+        let missed = &cluster.status(0).await?["missed_games"];
+        ensure!(items(missed).len() == 1, "{missed}");
+        Ok(())
+    })
+    .await?;
+    let named = ["games lack it on node-1 (its agent has stopped"];
+    let kill = "kill loot --reason test --timeout 4s";
+    assert_contains(&cli.stderr(exit::TIMEOUT, kill).await?, &named)?;
+
     // No peer is left to tell the controller.
     cluster.stop(0).await?;
     cluster.start(0).await?;
-    let rollback = cluster.cli(0)?.ok("rollback --reason test").await?;
-    assert_contains(&rollback, &["on 1/2 nodes", "agent STOPPED while games ran: node-1\n"])?;
+    let mut rollback =
+        cluster.cli(0)?.spawn("rollback --from 2.0.0 --reason test --timeout 60s")?;
+    rollback.until_stderr("waiting for the games on node-1").await?;
+    cluster.start(STRANDED).await?;
+    let result = rollback.exits(exit::OK).await?;
+    assert_contains(&result, &["on 2/3 nodes", "agent STOPPED while games ran: node-2\n"])?;
+    games[0].await_state("1.0.0", &["loot"]).await?;
 
-    cluster.start(1).await?;
-    stranded.await_state("1.0.0", &["loot"]).await?;
-    let unkill = cluster.cli(0)?.json("unkill loot --reason test").await?;
-    ensure!(unkill.get("stopped").is_none() && unkill["nodes"] == 2, "{unkill}");
-    Ok(())
+    // A crash counts too, also for a command at an agent.
+    cluster.start(RETIRED).await?;
+    eventually(async || {
+        let members = &cluster.status(RETIRED).await?["members"];
+        ensure!(find(members, "name", "node-1")?["usage"][0]["games"][0].is_object(), "{members}");
+        Ok(())
+    })
+    .await?;
+    cluster.agents[STRANDED].kill().await?;
+    cluster.await_membership().await?;
+    let cli = cluster.cli(RETIRED)?;
+    cli.ok("unkill loot --reason test").await?;
+    assert_contains(&cli.stderr(exit::TIMEOUT, kill).await?, &named)
 }
 
 /// Returns the hosts that a kill names as stopped.

@@ -280,8 +280,8 @@ impl Goal {
         }
         let message = format!("{name} rejected {}: {} ({code})", self.version, sanitize(reason));
         Err(Failure::new(Exit::Rollout, message).hint(format!(
-            "its last good version stays live; `cairn rollback --channel {} --reason TEXT` rolls back everywhere",
-            self.channel
+            "its last good version stays live; `cairn rollback --channel {} --from {} --reason TEXT` rolls back everywhere",
+            self.channel, self.version
         )))
     }
 
