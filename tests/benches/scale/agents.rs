@@ -104,7 +104,11 @@ impl Agents {
             Phase::Rest => meter.rest().await,
             Phase::Pause => self.recover("pause", Agents::pause, meter).await,
             Phase::Restart => self.recover("restart", Agents::restart, meter).await,
-            Phase::Loss => self.recover("loss of a tenth", Agents::kill_a_tenth, meter).await,
+            Phase::Loss => {
+                // A rollback fails while games run beside a dead agent.
+                self.games.stop_last(self.fleet.agents.len() / 10);
+                self.recover("loss of a tenth", Agents::kill_a_tenth, meter).await
+            }
         }
     }
 

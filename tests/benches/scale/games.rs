@@ -32,6 +32,11 @@ impl Games {
         Games(fleet.running().map(start).collect())
     }
 
+    /// Stops the games of the last `count` nodes.
+    pub(crate) fn stop_last(&mut self, count: usize) {
+        self.0.truncate(self.0.len().saturating_sub(count));
+    }
+
     /// Returns the error of a game that has ended.
     pub(crate) fn check(&mut self) -> Result<()> {
         for (_, game) in self.0.extract_if(.., |(_, game)| game.is_finished()) {
