@@ -134,7 +134,7 @@ fn controller_that_serves_no_channel_names_and_kills_a_running_override() {
     assert!(release(home, &controller, "1.0.2").contains("the overrides of `herd` stay disabled"));
     assert_eq!(served(&host), (5, "Hello".to_owned()));
     await_in_game(&mut game, 5, "Hello");
-    cli.fails(2, "unkill motd --reason fixed", &["`cairn unkill --param motd --channel "]);
+    cli.fails(2, "unkill motd --reason fixed", &["`cairn unkill --param motd`"]);
     cli.ok("unkill --param herd --reason fixed");
     assert_eq!(served(&host), (900, "Hello".to_owned()));
     await_in_game(&mut game, 900, "Hello");

@@ -149,15 +149,13 @@ pub fn enable(known: &Kills, channel: &str, rule: &str, author: &Author) -> Resu
     }
     let hint = match off().find(|kill| kill.rules.iter().any(|covered| covered == rule)) {
         Some(fragment) => {
-            let name = &fragment.rule;
             format!(
-                "it is part of the disabled fragment `{name}`: run {}",
-                unkill_command(channel, name)
+                "it is part of the disabled fragment `{0}`: run `cairn unkill {0}`",
+                fragment.rule
             )
         }
         None if off().any(|kill| kill.param() == Some(rule)) => {
-            let name = format!("{KILL_PREFIX}{rule}");
-            format!("its overrides are: run {}", unkill_command(channel, &name))
+            format!("its overrides are: run `cairn unkill --param {rule}`")
         }
         None if off().next().is_none() => "no rules are disabled on this channel".to_owned(),
         None => suggest::hint(rule, off().map(|kill| kill.rule.as_str())),
