@@ -2,19 +2,21 @@
 //! target, and a retry moves no further. A frozen channel can only roll back. A rollout that its source no
 //! longer requests does not advance. A Helm rollback by one revision undoes that revision's release.
 //!
+//! A command that would undo a rollback, a later release or a canary is refused unless its flags ask for that. A
+//! command that undoes nothing is not refused.
+//!
 //! That history (the "line") is the timeline's own [model](crate::timeline::Line).
 
 use std::time::Duration;
 
-use cairn_control::command::BRIDGE;
+use cairn_control::command::{BRIDGE, ROLLOUT};
 use cairn_control::startup::{FLEET_WAIT, PEER_WAIT};
 use cairn_gossip::{Directive, Time};
 use cairn_merkle::Digest;
-use cairn_types::exit::Exit;
 
 use super::Violation;
 use crate::timeline::{
-    Command, DETECTION_LATENCY, EtcdHealth, NodeState, Purpose, REPORT_LATENCY, Snapshot, Timeline,
+    Arguments, Command, DETECTION_LATENCY, EtcdHealth, NodeState, Purpose, Snapshot, Timeline,
     Write, Writer, before,
 };
 
@@ -22,8 +24,16 @@ use crate::timeline::{
 const WITHDRAWAL_LATENCY: Duration = Duration::from_millis(2_500);
 /// The revisions that a write in flight may stem from.
 const IN_FLIGHT_MAX: usize = 16;
+/// The versions of a line that every record must remember.
+const REMEMBERED_MIN: usize = 8;
 
-/// Reports every invalid version change, every rollback mistaken for a retry, and the first orphaned rollout.
+/// The answer that a command must get, and the reason.
+enum Answer {
+    Refuse(&'static str),
+    Accept(&'static str),
+}
+
+/// Reports every invalid version change, every wrong or missing refusal, and the first orphaned rollout.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
     let mut violate = |at, message| found.push(Violation { invariant: "C10", at, message });
     for write in &timeline.writes {
@@ -37,8 +47,8 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             );
         }
     }
-    for command in timeline.commands.iter().filter(|one| is_mistaken_for_retry(timeline, one)) {
-        violate(command.ended, format!("{command} without rolling back, but is not a retry"));
+    for command in &timeline.commands {
+        wrong_answer(timeline, command).into_iter().for_each(|one| violate(command.ended, one));
     }
     let checks = timeline.checks.iter().map(|check| check.at);
     let mut times = timeline.writes.iter().map(|write| write.decided_at).chain(checks);
@@ -61,7 +71,11 @@ fn invalid_change(timeline: &Timeline, parent: &Write, write: &Write) -> Option<
     let (previous, target) = (old.target.digest, new.target.digest);
     if previous == target {
         let step = |directive: &Directive| directive.rollout.as_ref().map(|rollout| rollout.step);
-        return (old.freeze && step(old) != step(new)).then_some("its rollout is frozen");
+        return match () {
+            () if step(old) == step(new) => None,
+            () if old.freeze => Some("its rollout is frozen"),
+            () => (new.writer == ROLLOUT).then_some("a repeated release must not move its rollout"),
+        };
     }
     let is_earlier = parent.line.contains(&target);
     let skips = parent.line.after(target).any(|one| *one != previous && !is_quarantined(old, one));
@@ -70,6 +84,7 @@ fn invalid_change(timeline: &Timeline, parent: &Write, write: &Write) -> Option<
     let is_named = recent.any(|one| one.version == Some(target));
     Some(match write.purpose {
         _ if old.freeze && !is_earlier => "a frozen channel may only roll back",
+        _ if old.freeze && !new.freeze => "that ends the freeze",
         _ if is_earlier && new.writer == BRIDGE && new.rollout.is_some() => {
             "the rollback is staged"
         }
@@ -89,7 +104,7 @@ fn invalid_change(timeline: &Timeline, parent: &Write, write: &Write) -> Option<
     })
 }
 
-/// Whether the same command has already rolled back since the last release, without reporting success.
+/// Whether the same command has already rolled back since the last release.
 fn is_retry(timeline: &Timeline, parent: &Write, write: &Write) -> bool {
     let is_release = |one: &Write| {
         timeline.parent(one).is_none_or(|parent| {
@@ -100,29 +115,115 @@ fn is_retry(timeline: &Timeline, parent: &Write, write: &Write) -> bool {
         })
     };
     let mut recent = timeline.ancestry(parent).take_while(|one| !is_release(one));
-    recent.find(|one| one.purpose == write.purpose).is_some_and(|first| {
-        !timeline.commands.iter().any(|one| {
-            (one.purpose, one.exit) == (write.purpose, Exit::Ok)
-                && (first.at..=write.decided_at).contains(&one.ended)
-        })
+    recent.any(|one| one.purpose == write.purpose)
+}
+
+/// Compares a command's refusal, or the lack of one, with the answer that is due on the record that it read.
+fn wrong_answer(timeline: &Timeline, command: &Command) -> Option<String> {
+    let attempt = command.attempt?;
+    let base = timeline.writes.iter().find(|write| write.id == attempt.base)?;
+    let (Arguments::Rollout { from, .. } | Arguments::Rollback { from, .. }) = attempt.arguments;
+    // Another version in `--from` makes it a retry or a conflict, neither of which may write.
+    from.is_none_or(|from| from == base.directive.target.digest).then_some(())?;
+    let answer = match attempt.arguments {
+        Arguments::Rollout { target, overrides, has_steps, .. } => {
+            match rollout_answer(timeline, base, target, from.is_some(), overrides)? {
+                // The steps may select no node.
+                Answer::Accept(_) if has_steps => return None,
+                answer => answer,
+            }
+        }
+        Arguments::Rollback { to: Some(to), overrides, break_glass, .. } => {
+            named_rollback_answer(base, to, overrides || break_glass)?
+        }
+        Arguments::Rollback { from: Some(_), .. } => {
+            has_previous(base).then_some(Answer::Accept("--from names the live version"))?
+        }
+        Arguments::Rollback { .. } => plain_rollback_answer(timeline, base, command.purpose)?,
+    };
+    match (answer, attempt.is_refused) {
+        (Answer::Refuse(why), false) => Some(format!("{command} and was not refused, but {why}")),
+        (Answer::Accept(why), true) => Some(format!("{command} as a refusal, but {why}")),
+        _ => None,
+    }
+}
+
+fn rollout_answer(
+    timeline: &Timeline,
+    base: &Write,
+    target: Digest,
+    has_from: bool,
+    overrides: bool,
+) -> Option<Answer> {
+    let current = &base.directive;
+    let has_completed =
+        |write: &Write| write.directive.channel == current.channel && write.line.contains(&target);
+    Some(match () {
+        () if current.freeze => return None,
+        () if current.target.digest == target => {
+            let is_paused = current.rollout.as_ref().is_some_and(|rollout| rollout.paused);
+            (!is_paused).then_some(Answer::Accept("it repeats the latest release"))?
+        }
+        () if is_quarantined(current, &target) && !overrides => {
+            Answer::Refuse("its version is quarantined")
+        }
+        () if has_from => Answer::Accept("--from names the live version"),
+        () if remembered(base).any(|one| *one == target) => {
+            Answer::Refuse("it would undo later releases")
+        }
+        () if !timeline.writes.iter().any(has_completed) => {
+            Answer::Accept("its version has never completed a rollout")
+        }
+        () => return None,
     })
 }
 
-/// Whether a plain rollback succeeded as a no-op, although the fleet knows that the previous one succeeded.
-fn is_mistaken_for_retry(timeline: &Timeline, command: &Command) -> bool {
-    let Command { number, purpose, started, exit, .. } = *command;
-    if exit != Exit::Ok || !matches!(purpose, Purpose::Rollback { from: None, .. }) {
-        return false;
+fn named_rollback_answer(base: &Write, to: Digest, overrides: bool) -> Option<Answer> {
+    let current = &base.directive;
+    let is_baseline = current.rollout.as_ref().is_some_and(|one| one.baseline.digest == to);
+    Some(match () {
+        () if current.target.digest == to => return None,
+        () if is_quarantined(current, &to) && !overrides && !is_baseline => {
+            Answer::Refuse("its target is quarantined")
+        }
+        () if current.freeze && !remembered(base).any(|one| *one == to) => return None,
+        () => Answer::Accept("it names a version that may be live"),
+    })
+}
+
+fn plain_rollback_answer(timeline: &Timeline, base: &Write, purpose: Purpose) -> Option<Answer> {
+    for write in timeline.ancestry(base) {
+        let (directive, parent) = (&write.directive, timeline.parent(write)?);
+        let is_by_leader = matches!(write.writer, Writer::Controller(_));
+        // A reapplied break-glass rollback follows two records, and a revocation hides the one that it replaces.
+        if directive.previous.is_none() || is_by_leader && parent.directive.break_glass {
+            return None;
+        }
+        if directive.target == parent.directive.target {
+            continue;
+        }
+        let is_rollback =
+            directive.writer != ROLLOUT && parent.line.contains(&directive.target.digest);
+        return match is_rollback {
+            false => has_previous(base).then_some(Answer::Accept("it is the first rollback")),
+            true if write.purpose == purpose => {
+                Some(Answer::Accept("it retries the last rollback"))
+            }
+            true => Some(Answer::Refuse("the last change was another rollback")),
+        };
     }
-    let last = timeline.commands.iter().rfind(|one| one.purpose == purpose && one.number < number);
-    let is_known = |last: &Command| {
-        last.exit == Exit::Ok
-            && last.ended.plus(REPORT_LATENCY) <= started
-            && timeline.is_stable(last.ended, started)
-    };
-    let has_moved =
-        |write: &Write| write.writer == Writer::Command(number) && write.changes_version;
-    last.is_none_or(is_known) && !timeline.writes.iter().any(has_moved)
+    None
+}
+
+/// Returns the newest versions of the line after a write.
+fn remembered(write: &Write) -> impl Iterator<Item = &Digest> {
+    write.line.all().rev().take(REMEMBERED_MIN)
+}
+
+/// Whether a rollback has a version to return to.
+fn has_previous(base: &Write) -> bool {
+    let current = &base.directive;
+    remembered(base).any(|one| *one != current.target.digest && !is_quarantined(current, one))
 }
 
 /// Finds a rollout that the Helm release no longer requests, and that a bridge could have withdrawn.

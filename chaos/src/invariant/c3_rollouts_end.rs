@@ -3,11 +3,13 @@
 //!
 //! A report is not enough if the leader could act: in a stable fleet, a step with a healthy canary advances,
 //! and a percentage step that has lost its canaries gets new ones. A silent canary first holds it for two minutes.
+//! A failed canary is rolled back also on a frozen channel.
 
 use std::time::Duration;
 
 use cairn_control::host::disk::Pace;
 use cairn_control::rollout::PROGRESS_DEADLINE;
+use cairn_control::startup::FLEET_WAIT;
 use cairn_gossip::{Directive, Rollout, Step, Time};
 use cairn_types::blocker::BlockerKind;
 
@@ -33,6 +35,13 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             continue;
         };
         for channel in agent.channels.keys() {
+            let frozen = agent.directive(channel).filter(|directive| directive.freeze);
+            if let Some(directive) = frozen.filter(|one| keeps_failure(timeline, check.at, one)) {
+                let (version, name) = (&directive.target.version, &agent.name);
+                let message =
+                    format!("at {name}, {version} has failed on the frozen {channel}, and stays");
+                found.push(Violation { invariant: "C3", at: check.at, message });
+            }
             let Some((directive, rollout)) = running_rollout(agent, channel) else { continue };
             let problem = match () {
                 () if is_unreported(timeline, check, directive, rollout) => {
@@ -81,6 +90,35 @@ fn is_unreported(
             && blocker.channel.as_ref() == Some(&directive.channel)
     });
     !is_reported && timeline.always(check.agent, (from, check.at), is_same_step)
+}
+
+/// Whether a rollout that tolerates no failure has had one in a stable fleet, and a leader could have rolled it back.
+fn keeps_failure(timeline: &Timeline, at: Time, directive: &Directive) -> bool {
+    let Some(rollout) = &directive.rollout else { return false };
+    // A new leader first waits for its fleet, in which older members might refuse the rollback.
+    let from = before(at, LEADER_LATENCY + FLEET_WAIT);
+    let can_act = |fleet: &Snapshot| {
+        fleet.etcd == EtcdHealth::Healthy
+            && fleet.nodes.iter().any(|node| node.has_controller_key)
+            && fleet.nodes.iter().all(|node| {
+                node.disk == Pace::Working && !node.channels[&*directive.channel].is_revoked
+            })
+    };
+    let is_current = |fleet: &Snapshot| {
+        fleet.nodes.iter().all(|node| node.directive(&directive.channel) == Some(directive))
+    };
+    let mut failures = timeline.failures.iter().filter(|failure| {
+        let failed = &failure.directive;
+        (&failed.channel, &failed.target) == (&directive.channel, &directive.target)
+            && failed.rollout.as_ref().is_some_and(|one| one.salt == rollout.salt)
+            && failure.at <= from
+    });
+    (rollout.gates.failing_max, rollout.limits.failing_share) == (0, None)
+        && timeline.during(from, at).iter().all(is_current)
+        && failures.any(|failure| {
+            timeline.is_stable(failure.at, at)
+                && timeline.during(failure.at, at).iter().all(can_act)
+        })
 }
 
 /// Whether a canary of this step has crashed or has stopped in a partition, and has not returned.

@@ -4,7 +4,7 @@
 //!
 //! A decision may be superseded by a later one. Revoking its signer ends it only with `--discard`, or if the
 //! revocation's agent lacked it, and controllers re-sign the directives of `controller.key`. A change made after a
-//! restore wins over the lost history on a returning host.
+//! restore wins over the lost history on a returning host. A timed kill does not shorten an earlier one.
 
 use std::time::Duration;
 
@@ -14,13 +14,15 @@ use cairn_types::durability::StateKind;
 
 use super::Violation;
 use crate::timeline::{
-    DETECTION_LATENCY, Decision, EtcdHealth, Loss, Lost, NodeState, REPORT_LATENCY, Revocation,
-    Snapshot, StatusCheck, Stored, Subject, Timeline, Writer, before,
+    DETECTION_LATENCY, Decision, EtcdHealth, KillRecord, Loss, Lost, NodeState, REPORT_LATENCY,
+    Revocation, Snapshot, StatusCheck, Stored, Subject, Timeline, Writer, before,
 };
 
 /// Maximum recovery time of a connected fleet: a leader's lease or a periodic pass (5 s), joining (6 s) and a
 /// report (3 s).
 const RECOVERY_LATENCY: Duration = Duration::from_secs(14);
+/// The error of a node's clock over the length of a timed kill.
+const CLOCK_ERROR: Duration = Duration::from_secs(1);
 
 /// Adds a violation for every decision that is lost, or is reported as durable too early.
 pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
@@ -30,6 +32,16 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             violate(
                 at,
                 format!("{:?} is reported as durable, but is not in etcd", decision.subject),
+            );
+        }
+    }
+    for expiry in timeline.kills.iter().filter(|one| one.is_expiry) {
+        if let Some(KillRecord { at, subject, lasts, .. }) = shortened_kill(timeline, expiry) {
+            let lasts = lasts.map_or("good".to_owned(), |lasts| format!("{lasts:?}"));
+            let age = expiry.at.since(*at);
+            violate(
+                expiry.at,
+                format!("{subject} was killed for {lasts}, but expires after {age:?}"),
             );
         }
     }
@@ -72,6 +84,24 @@ pub fn check(timeline: &Timeline, found: &mut Vec<Violation>) {
             return violate(check.at, problem);
         }
     }
+}
+
+/// Finds a kill that an expiry ends before its time, and that no unkill, revocation or loss had ended.
+fn shortened_kill<'a>(timeline: &'a Timeline, expiry: &KillRecord) -> Option<&'a KillRecord> {
+    let earlier =
+        || timeline.kills.iter().filter(|one| one.subject == expiry.subject && one.at <= expiry.at);
+    earlier().filter(|one| one.disables && expiry.predecessors.contains(&one.id)).find(|kill| {
+        let is_early =
+            kill.lasts.is_none_or(|lasts| expiry.at.since(kill.at) + CLOCK_ERROR < lasts);
+        let mut successors =
+            earlier().filter(|one| one.id == kill.id || one.predecessors.contains(&kill.id));
+        is_early
+            && successors.all(|one| match one.disables {
+                true => one.revoked_at.is_none_or(|at| at > expiry.at),
+                false => one.is_expiry,
+            })
+            && timeline.losses.iter().all(|loss| !(kill.at..=expiry.at).contains(&loss.at))
+    })
 }
 
 /// Whether etcd had a decision at some moment until `at`, or a revocation or an unkill has ended it.

@@ -31,7 +31,7 @@ impl Line {
         self.0.contains(version)
     }
 
-    pub fn all(&self) -> impl Iterator<Item = &Digest> {
+    pub fn all(&self) -> impl DoubleEndedIterator<Item = &Digest> {
         self.0.iter()
     }
 

@@ -18,8 +18,8 @@ use cairn_merkle::Digest;
 pub use self::games::{Ending, Outage, RolloutResult};
 pub use self::line::Line;
 pub use self::records::{
-    CanaryFailure, Claim, Command, KillRecord, Measurement, Purpose, Revision, Rollback,
-    StatusCheck, Write, Writer,
+    Arguments, Attempt, CanaryFailure, Claim, Command, KillRecord, Measurement, Purpose, Revision,
+    Rollback, StatusCheck, Write, Writer,
 };
 pub use self::snapshot::{ChannelState, EtcdHealth, NodeState, ProcessId, Snapshot};
 pub use self::storage::{

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_gossip::{Directive, NodeId, Rollout, Time};
 use cairn_merkle::Digest;
@@ -85,7 +86,13 @@ pub struct KillRecord {
     pub at: Time,
     /// Digest of the record's body.
     pub id: Digest,
+    /// The channel and the rule.
+    pub subject: String,
     pub disables: bool,
+    /// The operator's `--for`.
+    pub lasts: Option<Duration>,
+    /// Whether a leader ends a timed kill with it.
+    pub is_expiry: bool,
     /// The records that had reached the author's agent, directly or through their successors.
     pub predecessors: BTreeSet<Digest>,
     /// Time at which the signer was revoked, unless the revocation kept this record valid.
@@ -142,6 +149,23 @@ pub enum Rollback {
     BreakGlass,
 }
 
+/// The arguments of `cairn rollout` or `cairn rollback` that decide whether it may change the version.
+#[derive(Clone, Copy, Debug)]
+pub enum Arguments {
+    Rollout { target: Digest, from: Option<Digest>, overrides: bool, has_steps: bool },
+    Rollback { to: Option<Digest>, from: Option<Digest>, overrides: bool, break_glass: bool },
+}
+
+/// A command's check of its arguments against its agent's record.
+#[derive(Clone, Copy, Debug)]
+pub struct Attempt {
+    pub arguments: Arguments,
+    /// The [`Write::id`] of the newest directive that it read.
+    pub base: Digest,
+    /// Whether it exited without proposing a change or waiting for one.
+    pub is_refused: bool,
+}
+
 /// A command of an operator, or one request of a bridge.
 #[derive(Clone, Debug)]
 pub struct Command {
@@ -160,6 +184,7 @@ pub struct Command {
     pub exit: Exit,
     /// The error message, if any.
     pub message: String,
+    pub attempt: Option<Attempt>,
     /// `None` until the command has resolved its target.
     pub claim: Option<Claim>,
     pub reported_done: Vec<NodeId>,

@@ -47,7 +47,13 @@ pub enum Bug {
     ReuseGenerations,
     AbandonedStayOnLine,
     RetryGoesFurther,
-    NoReceipt,
+    SecondRollbackGoesFurther,
+    RetryRefused,
+    QuarantineIgnored,
+    OldJobAccepted,
+    RepetitionSkipsCanary,
+    ShorterKillWins,
+    FreezeKeepsCanary,
     FromIgnored,
     ReleasePassesFreeze,
     RolloutNotWithdrawn,
@@ -89,7 +95,7 @@ const fn defect(
 }
 
 /// All seeded control-plane defects.
-pub const BUGS: [SeededDefect; 46] = [
+pub const BUGS: [SeededDefect; 52] = [
     defect(
         Bug::TruncateReports,
         "truncate-reports",
@@ -320,7 +326,43 @@ pub const BUGS: [SeededDefect; 46] = [
         "every recently live version counts as an earlier one",
     ),
     defect(Bug::RetryGoesFurther, "retry-goes-further", "C10", 0, "a retry is a second rollback"),
-    defect(Bug::NoReceipt, "no-receipt", "C10", 0, "a second rollback is treated as a retry"),
+    defect(
+        Bug::SecondRollbackGoesFurther,
+        "second-rollback-goes-further",
+        "C10",
+        0,
+        "a plain rollback after a rollback leaves the good version",
+    ),
+    defect(Bug::RetryRefused, "retry-refused", "C10", 0, "a retry is refused as a second rollback"),
+    defect(
+        Bug::QuarantineIgnored,
+        "quarantine-ignored",
+        "C10",
+        0,
+        "rollback --to returns to a quarantined version",
+    ),
+    defect(
+        Bug::OldJobAccepted,
+        "old-job-accepted",
+        "C10",
+        0,
+        "the rerun of an old job replaces later releases",
+    ),
+    defect(
+        Bug::RepetitionSkipsCanary,
+        "repetition-skips-canary",
+        "C10",
+        0,
+        "a repeated rollout without steps completes the running one",
+    ),
+    defect(Bug::ShorterKillWins, "shorter-kill-wins", "C5", 0, "a timed kill ends a longer one"),
+    defect(
+        Bug::FreezeKeepsCanary,
+        "freeze-keeps-canary",
+        "C3",
+        0,
+        "a failed canary stays live on a frozen channel",
+    ),
     defect(
         Bug::FromIgnored,
         "from-ignored",

@@ -55,6 +55,8 @@ pub(super) enum Event {
     Work,
     /// A client retries the command with this number, using the same actor and reason.
     Repeat(u32, Box<Request>),
+    /// A colleague runs a command that concerns the same change as an earlier one.
+    FollowUp(Box<Request>),
     /// An operator rolls back and disables a rule at a controller.
     Emergency,
     /// An operator runs `helm`.
@@ -162,7 +164,7 @@ impl Cluster {
     pub(super) fn new(seed: u64, config: &Config, focus: Option<Bug>) -> Cluster {
         let mut rng = Rng::new(seed, 31);
         let mut cluster = Cluster::vacant(seed, config, faults::environment(&mut rng), rng);
-        cluster.workload.has_retries = true;
+        (cluster.workload.has_retries, cluster.workload.follow_ups_percent) = (true, 30);
         if cluster.rng.percent(50) {
             cluster.helm = Some(Release::draw(&mut cluster.rng));
         }
@@ -273,6 +275,7 @@ impl Cluster {
             Event::Frame => {}
             Event::Work => self.run_workload(),
             Event::Repeat(series, request) => self.repeat(series, *request),
+            Event::FollowUp(request) => self.follow_up(*request),
             Event::Emergency => self.emergency(),
             Event::Helm => self.run_helm(),
             Event::PowerOn(slot) => self.power_on(slot),

@@ -5,7 +5,7 @@
 //! adopt the foreign one.
 
 use cairn_control::admission::ChannelView;
-use cairn_control::command::{self, Author, kill};
+use cairn_control::command::{Author, Release, kill};
 use cairn_control::records::kill::Record;
 use cairn_gossip::{ChannelRecord, FleetId, Notice, Write};
 use cairn_merkle::Digest;
@@ -68,12 +68,12 @@ impl Cluster {
             ..ChannelView::default()
         };
         let view = known.view().ok()?;
-        let change = command::release(&view, version, None, false).ok()??;
+        let change = Release::new(version).change(&view).ok()??;
         let signed = key.sign_directive(&change.directive(&view, &author, None).ok()?).ok()?;
         let record = ChannelRecord::following(None, signed);
 
         let known = Kills::default();
-        let kill = kill::disable(&known, channel, RULE, &author, false).ok()?;
+        let kill = kill::disable(&known, channel, RULE, &author, None, false).ok()?;
         let kill = Record { signed: key.sign(kill.encode().ok()?), kill };
         let foreign = &mut self.observer.timeline.foreign;
         foreign.versions.insert(bundle.head.bundle.digest);

@@ -24,7 +24,8 @@ const CHANNEL: &str = CHANNELS[1];
 const RAMP: Duration = Duration::from_secs(20);
 const STAGE_MAX: Duration = Duration::from_secs(180);
 const BAKE: Duration = Duration::from_secs(5);
-pub(super) const ROLLBACK: Intent = Intent::Rollback { from: None, to: None, break_glass: false };
+pub(super) const ROLLBACK: Intent =
+    Intent::Rollback { from: None, to: None, overrides: false, break_glass: false };
 
 /// A completed stage of [`large`].
 #[derive(Clone, Debug)]

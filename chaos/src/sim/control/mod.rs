@@ -2,9 +2,9 @@
 //!
 //! Operators and bridges publish, release, roll back and kill on several channels while nodes crash, leave and
 //! join, keys are revoked, etcd fails, etcd's data or every disk is lost, and hosts of another fleet arrive.
-//! Helm upgrades and rolls back, commands are retried, and absent hosts return to a fleet rebuilt from a backup.
-//! Every decision comes from `cairn-control`. The code here is only its I/O layer: keys, etcd, the archive's I/O,
-//! games and client loops. It records a [`Timeline`], against which the invariants C1 to C10 are checked.
+//! Helm upgrades and rolls back, commands are retried and repeated, and absent hosts return to a fleet rebuilt
+//! from a backup. Every decision comes from `cairn-control`. The code here is only its I/O layer: keys, etcd, the
+//! archive's I/O, games and client loops. It records a [`Timeline`], against which the invariants C1 to C10 are checked.
 //!
 //! Every fourth seed has one embedded controller instead of etcd, with the faults of that controller's disk.
 //!
@@ -19,6 +19,7 @@ mod cluster;
 mod embedded;
 mod etcd;
 mod faults;
+mod follow_ups;
 mod foreign;
 mod game_rollout;
 mod games;

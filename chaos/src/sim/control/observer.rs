@@ -85,7 +85,10 @@ impl Observer {
         self.timeline.kills.push(KillRecord {
             at,
             id,
+            subject: kill.register_name(),
             disables: kill.off,
+            lasts: None,
+            is_expiry: kill.ends.is_some(),
             predecessors,
             revoked_at: None,
         });

@@ -226,6 +226,9 @@ impl Cluster {
             "{writer:?} writes {generation} on {channel}: {} {step:?} {action:?} frozen: {freeze} ({reason})",
             target.version
         ));
+        if *freeze && action == Some(Action::RollBack) {
+            self.observer.coverage.count("frozen canary rolled back");
+        }
         action
             .into_iter()
             .for_each(|action| self.observer.coverage.count(format!("controller {action:?}")));

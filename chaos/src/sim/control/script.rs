@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cairn_control::command::plan;
 use cairn_control::host::disk::Pace;
-use cairn_gossip::{BundleRef, Step};
+use cairn_gossip::{BundleRef, RolloutStrategy, Step};
 use cairn_types::exit::Exit;
 
 use super::client::{Intent, RULES, Request};
@@ -165,6 +165,32 @@ fn a_rollback_that_is_retried_after_many_changes_goes_back_once() {
         let retry = script.await_exit(|cluster| cluster.run_command(0, request(ROLLBACK), series));
         assert_eq!(retry, Exit::Ok);
         assert!(script.0.serves(&good));
+    });
+}
+
+/// C10.
+#[test]
+fn repeated_commands_move_nothing() {
+    check(1, 2, |script| {
+        let release = |target| Intent::Release { target, strategy: None, watch: false };
+        let [old, good, bad] = [(); 3].map(|()| script.release());
+        assert_eq!(script.run(0, ROLLBACK), Exit::Ok);
+        assert_eq!(script.run(0, ROLLBACK), Exit::Conflict);
+        assert_eq!(script.run(0, release(old)), Exit::Conflict);
+        let to = Some(bad);
+        let back = Intent::Rollback { from: None, to, overrides: false, break_glass: false };
+        assert_eq!(script.run(0, back), Exit::Usage);
+        assert!(script.0.serves(&good));
+
+        let canary = script.0.versions.build(CHANNEL, None, &mut script.0.rng);
+        let strategy = plan::strategy(vec![Step::BasisPoints(5_000)], Duration::from_secs(5));
+        let strategy = strategy.ok().map(|one| RolloutStrategy { paused: true, ..one });
+        let staged = Intent::Release { target: canary.clone(), strategy, watch: false };
+        assert_eq!(script.run(0, staged), Exit::Ok);
+        assert_eq!(script.run(0, release(canary.clone())), Exit::Conflict);
+        assert_eq!(script.run(0, Intent::Pause(false)), Exit::Ok);
+        assert_eq!(script.run(0, release(canary.clone())), Exit::Ok);
+        assert!(script.0.serves(&canary));
     });
 }
 

@@ -80,7 +80,7 @@ impl Cluster {
     pub(super) fn focus_on(&mut self, bug: Bug) {
         let workload = &mut self.workload;
         (workload.period, workload.kills_percent) = (Duration::from_secs(2), 0);
-        workload.has_metric_gates = false;
+        (workload.has_metric_gates, workload.follow_ups_percent) = (false, 0);
         self.helm = None;
         match bug {
             Bug::UnkillSupersedesAll | Bug::DurableWhenRefused | Bug::KillsNotRestored => {
@@ -99,10 +99,23 @@ impl Cluster {
             }
             Bug::AbandonedStayOnLine
             | Bug::RetryGoesFurther
-            | Bug::NoReceipt
+            | Bug::RetryRefused
             | Bug::FromIgnored
             | Bug::ReuseGenerations => {
                 (workload.period, workload.interference_percent) = (Duration::from_secs(1), 100);
+            }
+            Bug::SecondRollbackGoesFurther
+            | Bug::QuarantineIgnored
+            | Bug::OldJobAccepted
+            | Bug::RepetitionSkipsCanary => {
+                (workload.follow_ups_percent, workload.bridges_percent) = (100, 0);
+            }
+            Bug::ShorterKillWins => {
+                (workload.follow_ups_percent, workload.kills_percent) = (100, 50)
+            }
+            Bug::FreezeKeepsCanary => {
+                (workload.follow_ups_percent, workload.unfreezes_percent) = (100, 3);
+                (workload.interference_percent, workload.bridges_percent) = (0, 0);
             }
             Bug::MembersForgotten => self.controllers_percent = 0,
             Bug::RolloutNotWithdrawn | Bug::WithdrawalQuarantines => {

@@ -184,12 +184,16 @@ impl Cluster {
         self.schedule_on(TICK, slot, ProcessEvent::Tick);
         self.watch(slot);
         let (key, replaces) = (self.controller_key(slot), !self.has(Bug::CanaryNotReplaced));
+        let skips_frozen = self.has(Bug::FreezeKeepsCanary);
         let Some(Node { process, core, now }) = self.node(slot) else { return };
         let overdue = process.barrier.expire(now);
         let Agenda { mut decisions, to_load, to_store, to_measure, .. } =
             process.control.agenda(core, &process.host, now);
         decisions.retain(|decision| {
             (replaces || decision.action != Action::ReplaceCanary)
+                && !(skips_frozen
+                    && decision.action == Action::RollBack
+                    && decision.directive.freeze)
                 && process.truth.disk == Pace::Working
                 && process.proposing.insert(decision.directive.channel.clone())
         });

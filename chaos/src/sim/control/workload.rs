@@ -10,12 +10,13 @@ use super::CHANNELS;
 use super::client::{Intent, RULES, Request};
 use super::cluster::{Cluster, Event};
 use super::keys::Holder;
+use super::large::ROLLBACK;
 use super::lifecycle::{LABEL, ZONES};
 use super::versions::Flaw;
 use crate::sim::rng::Rng;
 use crate::timeline::EtcdHealth;
 
-const OPERATORS: [Holder; 3] = [Holder::Admin, Holder::Operator, Holder::ScopedOperator];
+pub(super) const OPERATORS: [Holder; 3] = [Holder::Admin, Holder::Operator, Holder::ScopedOperator];
 pub(super) const BRIDGES: [Holder; 2] = [Holder::StagedBridge, Holder::DirectBridge];
 const FLAWS: [Flaw; 5] = [
     Flaw::Rejected,
@@ -39,6 +40,10 @@ pub(super) struct Workload {
     pub(super) interference_percent: u64,
     /// Whether rollbacks are interrupted and retried.
     pub(super) has_retries: bool,
+    /// Percent of commands that a colleague's related one follows.
+    pub(super) follow_ups_percent: u64,
+    /// Percent of the commands on a frozen channel that unfreeze it.
+    pub(super) unfreezes_percent: u64,
     /// No commands start before this time.
     paused_until: Time,
     /// The last `cairn rollout` of each channel, to run it again.
@@ -53,6 +58,8 @@ impl Workload {
             bridges_percent: [10, 30, 80][rng.below(3)],
             interference_percent: [5, 20, 50][rng.below(3)],
             has_retries: false,
+            follow_ups_percent: 0,
+            unfreezes_percent: 60,
             has_metric_gates: true,
             paused_until: Time::ZERO,
             last: BTreeMap::new(),
@@ -81,6 +88,11 @@ impl Cluster {
         for _ in 0..if self.rng.percent(15) { 2 } else { 1 } {
             let Some(slot) = self.pick(&self.command_targets()) else { return };
             if let Some(request) = self.request(slot, channel, is_over) {
+                let known =
+                    self.processes[slot].as_ref().and_then(|one| one.truth.directive(channel));
+                if let Some(live) = known.map(|directive| directive.target.clone()) {
+                    self.draw_follow_ups(&request, live);
+                }
                 self.submit(slot, request);
             }
         }
@@ -101,8 +113,7 @@ impl Cluster {
         else {
             return;
         };
-        let rollback = Intent::Rollback { from: None, to: None, break_glass: false };
-        for intent in [rollback, Intent::Kill { rule: RULES[1], lasts_ms: None }] {
+        for intent in [ROLLBACK, Intent::Kill { rule: RULES[1], lasts_ms: None }] {
             self.submit(slot, Request { holder: Holder::Admin, channel, intent });
         }
     }
@@ -169,7 +180,7 @@ impl Cluster {
             let channel = if self.rng.percent(80) { KILL_CHANNEL } else { channel };
             return Some(Request { holder: operator, channel, intent: self.kill(slot, channel)? });
         }
-        if current.freeze && self.rng.percent(60) {
+        if current.freeze && self.rng.percent(self.workload.unfreezes_percent) {
             return by(operator, Intent::Freeze(false));
         }
         if let Some(rollout) = &current.rollout {
@@ -193,7 +204,8 @@ impl Cluster {
             // This version may no longer be retained.
             8 | 9 => {
                 let target = self.pick(&self.versions.for_channel(channel))?;
-                by(operator, Intent::Release { target, strategy: None, watch: false })
+                let from = self.rng.percent(80).then(|| current.target.clone());
+                by(operator, Intent::Return { target, from, overrides: self.rng.percent(30) })
             }
             _ => {
                 let (target, strategy) = (self.build_any(channel), self.strategy());
@@ -219,8 +231,10 @@ impl Cluster {
         if is_bridge && !break_glass && self.rng.percent(60) {
             return Some(Intent::Reconcile { target, strategy: None });
         }
-        let from = self.rng.percent(25).then(|| current.target.clone());
-        Some(Intent::Rollback { from, to: self.rng.percent(45).then_some(target), break_glass })
+        let from = self.rng.percent(40).then(|| current.target.clone());
+        let to = self.rng.percent(45).then_some(target);
+        let overrides = to.is_some() && self.rng.percent(50);
+        Some(Intent::Rollback { from, to, overrides, break_glass })
     }
 
     fn kill(&mut self, slot: usize, channel: &str) -> Option<Intent> {

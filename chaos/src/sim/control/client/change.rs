@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use cairn_bridge as bridge;
 use cairn_bundle::trust::Role;
-use cairn_control::command::{self, Author, Change, Goal, Planner, breaking, plan};
+use cairn_control::command::{
+    self, Author, Caller, Change, Goal, Planner, ROLLOUT, Release, RollbackRequest, breaking, plan,
+};
 use cairn_gossip::directive::DELEGATED_FORMAT;
 use cairn_gossip::policy::POLICY_FORMAT;
 use cairn_gossip::{BundleRef, DelegationProof, Policy, RolloutStrategy, Step};
-use cairn_types::channels::Channel;
+use cairn_types::channels::{self, Channel};
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::status::Status;
@@ -17,7 +19,7 @@ use super::{Intent, Next, Phase, Request, wait};
 use crate::sim::control::Bug;
 use crate::sim::control::cluster::Cluster;
 use crate::sim::control::keys::Holder;
-use crate::timeline::{Claim, Command, Rollback, Writer};
+use crate::timeline::{Attempt, Claim, Command, Rollback, Writer};
 
 /// Returns the rollout strategy that a bridge's policy prescribes.
 pub(in crate::sim::control) fn policy_strategy(holder: Holder) -> Option<RolloutStrategy> {
@@ -33,19 +35,36 @@ impl Cluster {
         author: &Author,
         entry: &mut Command,
     ) -> Next {
-        let seed = self.rng.next() as u32;
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
         let (status, mut view) = (node.status(), node.channel(request.channel)?);
         if self.has(Bug::AbandonedStayOnLine) {
             view.line = view.versions.iter().skip(1).cloned().collect();
         }
-        let target = self.target(request, author, &view)?;
+        let next = self.change_channel(slot, (request, author), (&view, &status), entry);
+        if !matches!(next, Ok(Some(Phase::Discovering)))
+            && let Some((arguments, base)) = request.intent.arguments().zip(view.chain.first())
+        {
+            let is_refused = next.is_err();
+            entry.attempt = Some(Attempt { arguments, base: base.directive, is_refused });
+        }
+        next
+    }
+
+    fn change_channel(
+        &mut self,
+        slot: usize,
+        (request, author): (&Request, &Author),
+        (view, status): (&Channel, &Status),
+        entry: &mut Command,
+    ) -> Next {
+        let seed = self.rng.next() as u32;
+        let target = self.target(request, author, view)?;
         let waits = match request.intent {
-            Intent::Release { .. } | Intent::Reconcile { .. } => {
-                breaking::must_wait(&view, &target, &status)
+            Intent::Release { .. } | Intent::Return { .. } | Intent::Reconcile { .. } => {
+                breaking::must_wait(view, &target, status)
             }
             Intent::Freeze(_) | Intent::Pause(_) | Intent::Promote { .. } => {
-                breaking::is_unconfirmed(&view, &status)
+                breaking::is_unconfirmed(view, status)
             }
             _ => false,
         };
@@ -54,23 +73,30 @@ impl Cluster {
         }
         entry.must_fetch = !self.is_on_disk(slot, &target.digest);
         entry.rollback = self.guaranteed_rollback(slot, request, &target);
-        let change = decide(request, target.clone(), (&view, &status), seed)?;
+        let change = self.decide(slot, request, target.clone(), (view, status), seed)?;
         let step = match &change {
             Some(change) => change.rollout.clone(),
             None => view.rollout.as_ref().and_then(|rollout| rollout.to_plan().ok()),
         };
-        let step = step.filter(|_| !request.intent.follows_rollout());
+        let awaits_rollout = matches!(
+            request.intent,
+            Intent::Release { strategy: None, .. } | Intent::Return { .. }
+        );
+        if awaits_rollout && step.is_some() {
+            self.observer.coverage.count("rollout awaits a canary");
+        }
+        let step = step.filter(|_| !request.intent.follows_rollout() && !awaits_rollout);
         entry.claim = Some(Claim::Version { digest: target.digest, step });
         let Some(mut change) = change else {
             self.observer.coverage.count(format!("{} already committed", request.intent.name()));
-            let goal = Goal::current(&view).ok_or_else(|| Failure::internal("no goal"))?;
+            let goal = Goal::current(view).ok_or_else(|| Failure::internal("no goal"))?;
             return Ok(Some(request.wait_for(goal)));
         };
         if self.has(Bug::ReleasePassesFreeze) {
             change.freeze.get_or_insert(view.frozen);
         }
         let mut directive =
-            change.directive(&view, author, self.delegation(request.holder, &target)?)?;
+            change.directive(view, author, self.delegation(request.holder, &target)?)?;
         if self.has(Bug::BridgeWritesFormat3) && directive.format_min() == DELEGATED_FORMAT {
             directive.format = DELEGATED_FORMAT;
         }
@@ -86,6 +112,37 @@ impl Cluster {
         Ok(Some(Phase::Proposed(Goal::of(request.channel, &change, directive.generation))))
     }
 
+    /// Returns the change for `cairn rollout`.
+    fn release(
+        &self,
+        slot: usize,
+        intent: &Intent,
+        target: BundleRef,
+        (view, status): (&Channel, &Status),
+        seed: u32,
+    ) -> Result<Option<Change>, Failure> {
+        let mut release = Release::new(target);
+        match intent {
+            Intent::Release { strategy: Some(strategy), .. } => {
+                release.planner = Some(Planner { strategy: strategy.clone(), status, seed });
+            }
+            Intent::Return { from, overrides, .. } => {
+                release.from = from.as_ref().map(|one| one.version.as_str());
+                release.overrides = *overrides;
+            }
+            _ => {}
+        }
+        if self.has(Bug::OldJobAccepted) {
+            release.from = release.from.or(view.version.as_deref());
+        }
+        if self.has(Bug::RepetitionSkipsCanary) && release.awaits_rollout(view) {
+            return Ok(Some(Change::to(release.target, ROLLOUT)));
+        }
+        let machine = self.machines[slot].as_ref().filter(|_| release.needs_history(view));
+        let history = machine.and_then(|one| channels::Step::list(one.history(&view.channel)).ok());
+        Release { history: &history.unwrap_or_default(), ..release }.change(view)
+    }
+
     fn target(
         &self,
         request: &Request,
@@ -94,17 +151,29 @@ impl Cluster {
     ) -> Result<BundleRef, Failure> {
         let caller = self.caller(request, author);
         match &request.intent {
-            Intent::Release { target, .. } | Intent::Reconcile { target, .. } => Ok(target.clone()),
+            Intent::Release { target, .. }
+            | Intent::Return { target, .. }
+            | Intent::Reconcile { target, .. } => Ok(target.clone()),
             Intent::Apply(change, _) | Intent::Withdraw(change, _) => Ok(change.target.clone()),
-            Intent::Rollback { from: None, to: None, .. } if self.has(Bug::RetryGoesFurther) => {
-                command::previous(view)
-            }
-            Intent::Rollback { from: Some(_), to: None, .. } if self.has(Bug::FromIgnored) => {
-                command::previous(view)
-            }
-            Intent::Rollback { from, to, .. } => {
-                let from = from.as_ref().map(|one| one.version.as_str());
-                command::rollback_target(view, &caller, from, to.clone())
+            Intent::Rollback { from, to, overrides, break_glass } => {
+                let skips_checks = match (from, to) {
+                    (None, None) if caller.is_retry(view) => self.has(Bug::RetryGoesFurther),
+                    (None, None) => self.has(Bug::SecondRollbackGoesFurther),
+                    (Some(_), None) => self.has(Bug::FromIgnored),
+                    (_, Some(_)) => false,
+                };
+                if skips_checks {
+                    return command::previous(view);
+                }
+                let flags = RollbackRequest {
+                    from: from.as_ref().map(|one| one.version.as_str()),
+                    to: to.clone(),
+                    overrides: *overrides || self.has(Bug::QuarantineIgnored),
+                    break_glass: *break_glass,
+                    ..RollbackRequest::default()
+                };
+                let reason = if self.has(Bug::RetryRefused) { "" } else { caller.reason };
+                command::rollback_target(view, &Caller { reason, ..caller }, &flags)
             }
             Intent::Abort => command::abort(view, &caller),
             _ => view.versions.first().cloned().ok_or_else(|| Failure::usage("no version")),
@@ -168,41 +237,42 @@ impl Cluster {
         let works = is_retained && is_served && self.versions.is_stageable(&target.digest);
         (works && !is_forbidden && request.holder.may_write(request.channel)).then_some(kind)
     }
-}
 
-/// Returns the change for a request, or `None` if it is already committed.
-fn decide(
-    request: &Request,
-    target: BundleRef,
-    (view, status): (&Channel, &Status),
-    seed: u32,
-) -> Result<Option<Change>, Failure> {
-    match request.intent.clone() {
-        Intent::Release { strategy, .. } => command::release(
-            view,
-            target,
-            strategy.map(|strategy| Planner { strategy, status, seed }),
-            false,
-        ),
-        Intent::Rollback { break_glass, .. } => command::rollback(view, target, None, break_glass),
-        Intent::Abort => command::rollback(view, target, None, false),
-        Intent::Promote { all } => command::promote(view, all).map(Some),
-        Intent::Pause(paused) => command::pause(view, paused).map(Some),
-        Intent::Freeze(frozen) => command::freeze(view, frozen).map(Some),
-        Intent::Reconcile { strategy, .. } => {
-            // Each request is an object of its own, outside the Helm release's namespace.
-            let origin = bridge::Origin::new("other", &format!("rules-{seed}"), 1, "0");
-            let resource = bridge::Request {
-                strategy: strategy.map(Ok),
-                ..bridge::Request::new(origin, &target.version, None)
-            };
-            let change =
-                resource.change(view, status, target, policy_strategy(request.holder), seed);
-            change.map_err(|report| wait::failure(&report))
-        }
-        Intent::Apply(change, _) | Intent::Withdraw(change, _) => Ok(Some(*change)),
-        Intent::Kill { .. } | Intent::Unkill { .. } => {
-            Err(Failure::new(Exit::Internal, "not a change"))
+    /// Returns the change for a request, or `None` if it is already committed.
+    fn decide(
+        &self,
+        slot: usize,
+        request: &Request,
+        target: BundleRef,
+        (view, status): (&Channel, &Status),
+        seed: u32,
+    ) -> Result<Option<Change>, Failure> {
+        match request.intent.clone() {
+            Intent::Release { .. } | Intent::Return { .. } => {
+                self.release(slot, &request.intent, target, (view, status), seed)
+            }
+            Intent::Rollback { break_glass, .. } => {
+                command::rollback(view, target, None, break_glass)
+            }
+            Intent::Abort => command::rollback(view, target, None, false),
+            Intent::Promote { all } => command::promote(view, all).map(Some),
+            Intent::Pause(paused) => command::pause(view, paused).map(Some),
+            Intent::Freeze(frozen) => command::freeze(view, frozen).map(Some),
+            Intent::Reconcile { strategy, .. } => {
+                // Each request is an object of its own, outside the Helm release's namespace.
+                let origin = bridge::Origin::new("other", &format!("rules-{seed}"), 1, "0");
+                let resource = bridge::Request {
+                    strategy: strategy.map(Ok),
+                    ..bridge::Request::new(origin, &target.version, None)
+                };
+                let change =
+                    resource.change(view, status, target, policy_strategy(request.holder), seed);
+                change.map_err(|report| wait::failure(&report))
+            }
+            Intent::Apply(change, _) | Intent::Withdraw(change, _) => Ok(Some(*change)),
+            Intent::Kill { .. } | Intent::Unkill { .. } => {
+                Err(Failure::new(Exit::Internal, "not a change"))
+            }
         }
     }
 }

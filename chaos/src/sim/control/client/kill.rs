@@ -1,6 +1,8 @@
 //! `cairn kill` and `cairn unkill`.
 
-use cairn_control::command::{Author, kill};
+use std::time::Duration;
+
+use cairn_control::command::{Author, kill, missed_games};
 use cairn_control::records::authority;
 use cairn_control::records::kill::{Kill, Record};
 use cairn_merkle::Digest;
@@ -33,11 +35,14 @@ impl Cluster {
         entry: &mut Command,
     ) -> Next {
         let (key, drops_seen) = (self.keys.key(request.holder), self.has(Bug::UnkillSupersedesAll));
+        let (shortens, mut lasts) = (self.has(Bug::ShorterKillWins), None);
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
         let (channel, known) = (request.channel, list_kills(&mut node, request.channel));
         let kill = match request.intent {
-            Intent::Kill { rule, lasts_ms: duration_ms } => {
-                Kill { duration_ms, ..kill::disable(&known, channel, rule, author, true)? }
+            Intent::Kill { rule, lasts_ms } => {
+                lasts = lasts_ms.map(Duration::from_millis);
+                let kill = kill::disable(&known, channel, rule, author, lasts_ms, true)?;
+                Kill { duration_ms: if shortens { lasts_ms } else { kill.duration_ms }, ..kill }
             }
             Intent::Unkill { rule } => {
                 let unkill = kill::enable(&known, channel, rule, author)?;
@@ -53,6 +58,12 @@ impl Cluster {
             Some(Claim::Kill { id, rule: record.kill.rule.clone(), off: record.kill.off });
         let predecessors = self.machines[slot].as_ref().map(|machine| machine.kills_seen.clone());
         self.submit_kill(slot, &record, predecessors.unwrap_or_default());
+        if let Some(recorded) = self.observer.timeline.kills.last_mut() {
+            recorded.lasts = lasts;
+        }
+        if record.kill.duration_ms.map(Duration::from_millis) != lasts {
+            self.observer.coverage.count("kill continues a longer one");
+        }
         Ok(Some(Phase::Storing(Box::new(record))))
     }
 }
@@ -75,6 +86,11 @@ pub(super) fn poll_confirmed(
 ) -> Next {
     let known = list_kills(node, &record.kill.channel);
     let progress = kill::progress(&known, &record.kill)?;
-    entry.message = progress.behind.join(", ");
-    Ok((progress.confirmed < progress.nodes).then_some(Phase::Confirming(record)))
+    let is_confirmed = progress.confirmed >= progress.nodes;
+    let behind = match is_confirmed && record.kill.off {
+        true => missed_games::of_kill(&node.status(), &record.kill.channel),
+        false => Vec::new(),
+    };
+    entry.message = [&progress.behind[..], &behind].concat().join(", ");
+    Ok((!is_confirmed || !behind.is_empty()).then_some(Phase::Confirming(record)))
 }

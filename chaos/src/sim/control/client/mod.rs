@@ -40,6 +40,8 @@ enum Phase {
     Converging(Goal),
     /// Waiting for the rollout to end.
     Watching(Goal),
+    /// Waiting for the end of a rollout that a release without steps has found.
+    Awaiting(Goal),
     /// Waiting for the nodes to apply the completed rollout.
     Completing(Goal),
     /// Waiting for the status condition of a bridge's request for this version.
@@ -82,6 +84,7 @@ impl Cluster {
             ended: now,
             exit: Exit::Ok,
             message: String::new(),
+            attempt: None,
             claim: None,
             reported_done: Vec::new(),
             rollback: None,
@@ -213,6 +216,9 @@ impl Cluster {
         }
         let coverage = &mut self.observer.coverage;
         coverage.count(format!("{} exit {}", request.intent.name(), exit as u8));
+        if command.attempt.is_some_and(|attempt| attempt.is_refused) {
+            coverage.count(format!("{} refused", request.intent.name()));
+        }
         if !request.holder.may_write(request.channel) {
             coverage.count(format!("out of scope exit {}", exit as u8));
         }

@@ -7,6 +7,7 @@ use cairn_gossip::{BundleRef, RolloutStrategy};
 
 use super::Phase;
 use crate::sim::control::keys::Holder;
+use crate::timeline::Arguments;
 
 /// A command line, or one generation of a `RulesetRelease`.
 #[derive(Clone, Debug)]
@@ -24,9 +25,16 @@ pub(in crate::sim::control) enum Intent {
         strategy: Option<RolloutStrategy>,
         watch: bool,
     },
+    /// `cairn rollout` of a version that may have been live or rolled back, with the flags that allow that.
+    Return {
+        target: BundleRef,
+        from: Option<BundleRef>,
+        overrides: bool,
+    },
     Rollback {
         from: Option<BundleRef>,
         to: Option<BundleRef>,
+        overrides: bool,
         break_glass: bool,
     },
     Promote {
@@ -59,9 +67,12 @@ impl Intent {
         match self {
             Intent::Release { watch: true, .. } => "rollout --watch",
             Intent::Release { strategy: Some(_), .. } => "rollout --steps",
-            Intent::Release { .. } => "rollout",
+            Intent::Return { from: Some(_), .. } => "rollout --from",
+            Intent::Release { .. } | Intent::Return { .. } => "rollout",
             Intent::Rollback { break_glass: true, .. } => "rollback --break-glass",
+            Intent::Rollback { overrides: true, .. } => "rollback --override",
             Intent::Rollback { from: Some(_), .. } => "rollback --from",
+            Intent::Rollback { to: Some(_), .. } => "rollback --to",
             Intent::Rollback { .. } => "rollback",
             Intent::Promote { .. } => "promote",
             Intent::Pause(true) => "pause",
@@ -75,6 +86,29 @@ impl Intent {
             Intent::Kill { .. } => "kill",
             Intent::Unkill { .. } => "unkill",
         }
+    }
+
+    /// Returns the arguments of `cairn rollout` or `cairn rollback`, for the timeline.
+    pub(super) fn arguments(&self) -> Option<Arguments> {
+        let digest = |version: &Option<BundleRef>| version.as_ref().map(|one| one.digest);
+        Some(match *self {
+            Intent::Release { ref target, ref strategy, .. } => Arguments::Rollout {
+                target: target.digest,
+                from: None,
+                overrides: false,
+                has_steps: strategy.is_some(),
+            },
+            Intent::Return { ref target, ref from, overrides } => Arguments::Rollout {
+                target: target.digest,
+                from: digest(from),
+                overrides,
+                has_steps: false,
+            },
+            Intent::Rollback { ref from, ref to, overrides, break_glass } => {
+                Arguments::Rollback { to: digest(to), from: digest(from), overrides, break_glass }
+            }
+            _ => return None,
+        })
     }
 
     /// Whether the command needs etcd, and therefore a controller.
@@ -106,6 +140,9 @@ impl Request {
     pub(super) fn wait_for(&self, goal: Goal) -> Phase {
         match self.intent {
             Intent::Reconcile { .. } | Intent::Apply(..) => Phase::Reconciling(goal.version),
+            Intent::Release { strategy: None, .. } | Intent::Return { .. } if goal.is_staged => {
+                Phase::Awaiting(goal)
+            }
             _ => Phase::Converging(goal),
         }
     }
@@ -116,6 +153,7 @@ impl fmt::Display for Request {
         write!(f, "{:?}: {}", self.holder, self.intent.name())?;
         match &self.intent {
             Intent::Release { target, .. }
+            | Intent::Return { target, .. }
             | Intent::Reconcile { target, .. }
             | Intent::Rollback { to: Some(target), .. } => write!(f, " {}", target.version),
             Intent::Kill { rule, .. } | Intent::Unkill { rule } => write!(f, " {rule}"),

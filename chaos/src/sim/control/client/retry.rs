@@ -1,12 +1,9 @@
-//! Interrupted and retried rollbacks, and the receipts that distinguish a retry from a second rollback.
+//! Interrupted and retried rollbacks.
 
-use cairn_control::command::{self, Author, Caller};
-use cairn_control::records::authority;
-use cairn_gossip::Input;
+use cairn_control::command::{Author, Caller};
 use cairn_types::exit::Exit;
 
 use super::{Intent, Request};
-use crate::sim::control::Bug;
 use crate::sim::control::cluster::{Cluster, Event};
 use crate::timeline::{Command, EtcdHealth, Purpose};
 
@@ -26,11 +23,8 @@ impl Cluster {
         }
     }
 
-    /// Sends the receipt of a success, and may schedule the same command again.
+    /// May schedule the same command again.
     pub(super) fn rollback_ended(&mut self, request: &Request, command: &Command) {
-        if command.exit == Exit::Ok && !self.has(Bug::NoReceipt) {
-            self.send_receipt(request, command);
-        }
         let (percent, after) = match command.exit {
             _ if !self.workload.has_retries => return,
             Exit::Ok if command.purpose != Purpose::Other => (25, "success"),
@@ -45,17 +39,6 @@ impl Cluster {
         }
     }
 
-    fn send_receipt(&mut self, request: &Request, command: &Command) -> Option<()> {
-        let (slot, author) = (self.slot_of(command.agent)?, self.author(request, command.series));
-        let view = self.node(slot)?.channel(request.channel).ok()?;
-        let receipt = command::receipt(&view, &self.caller(request, &author), author.time_ms)?;
-        let notice = receipt.notice(|body| self.keys.key(request.holder).sign(body));
-        authority::receipt(&*self.verifier(slot)?.list(), &notice).ok()?;
-        self.observer.coverage.count("receipt sent");
-        self.world.handle_gossip(slot, Input::Notice(notice));
-        Some(())
-    }
-
     /// Repeats a command at any agent. Its operator may escalate: from an abort to a rollback, or to break-glass.
     pub(in crate::sim::control) fn repeat(&mut self, series: u32, mut request: Request) {
         let escalates =
@@ -64,7 +47,12 @@ impl Cluster {
             _ if self.workload.is_paused(self.world.now) => return,
             Intent::Rollback { break_glass, .. } => *break_glass |= escalates,
             abort if self.rng.percent(35) => {
-                *abort = Intent::Rollback { from: None, to: None, break_glass: escalates };
+                *abort = Intent::Rollback {
+                    from: None,
+                    to: None,
+                    overrides: false,
+                    break_glass: escalates,
+                };
             }
             _ => {}
         }

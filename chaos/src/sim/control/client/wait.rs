@@ -1,7 +1,8 @@
 //! One poll of a waiting command.
 
 use cairn_bridge as bridge;
-use cairn_control::command::{Goal, Tally};
+use cairn_control::command::missed_games::{self, Demand};
+use cairn_control::command::{Goal, Tally, guard};
 use cairn_types::channels::Channel;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -21,9 +22,10 @@ pub(super) fn poll(
     bug: Option<Bug>,
 ) -> Next {
     let channel = request.channel;
+    let demand = if request.intent.is_rollback() { Demand::Rollback } else { Demand::Release };
     Ok(match phase {
         Phase::Discovering | Phase::Proposed(_) => Some(phase),
-        Phase::Converging(goal) => match is_reached(node, &goal, entry, bug)? {
+        Phase::Converging(goal) => match is_reached(node, (&goal, demand), entry, bug)? {
             false => Some(Phase::Converging(goal)),
             true => (goal.is_staged && request.intent.follows_rollout())
                 .then_some(Phase::Watching(goal)),
@@ -43,8 +45,16 @@ pub(super) fn poll(
             }
             Some(completed.map_or(Phase::Watching(goal), Phase::Completing))
         }
+        Phase::Awaiting(goal) => {
+            let view = node.channel(channel)?;
+            let completed = goal.completed(&view)?;
+            if completed.is_none() {
+                guard::check_advancing(&view)?;
+            }
+            Some(completed.map_or(Phase::Awaiting(goal), Phase::Completing))
+        }
         Phase::Completing(goal) => {
-            (!is_reached(node, &goal, entry, bug)?).then_some(Phase::Completing(goal))
+            (!is_reached(node, (&goal, demand), entry, bug)?).then_some(Phase::Completing(goal))
         }
         Phase::Reconciling(version) => {
             let (status, view) = (node.status(), node.channel(channel)?);
@@ -65,7 +75,7 @@ pub(super) fn poll(
 
 fn is_reached(
     node: &mut Node<'_>,
-    goal: &Goal,
+    (goal, demand): (&Goal, Demand),
     entry: &mut Command,
     bug: Option<Bug>,
 ) -> Result<bool, Failure> {
@@ -75,7 +85,8 @@ fn is_reached(
     }
     let tally = goal.check(&status, &view)?;
     count(&tally, entry);
-    let pending = tally.pending();
+    let pending =
+        [tally.pending(), missed_games::of_change(goal, &tally, &status, demand)].concat();
     entry.message = pending.join(", ");
     Ok(pending.is_empty())
 }

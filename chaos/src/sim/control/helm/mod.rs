@@ -163,8 +163,8 @@ impl Cluster {
         let Some((slot, _)) = view.filter(|_| self.last_quarantined(release) != Some(1)) else {
             return false;
         };
-        let intent =
-            Intent::Rollback { from: Some(newest.version.clone()), to: None, break_glass: false };
+        let from = Some(newest.version.clone());
+        let intent = Intent::Rollback { from, to: None, overrides: false, break_glass: false };
         self.submit(slot, Command { holder: Holder::Admin, channel: CHANNEL, intent });
         true
     }
