@@ -84,6 +84,9 @@ impl<'a> Monitor<'a> {
             if alarm_count == ALARM_LOOKS && problems.is_empty() {
                 self.report_false_alarm(&view);
             }
+            if !problems.is_empty() {
+                self.check_severity(&problems, observer).await?;
+            }
             for problem in problems {
                 self.check(&problem, observer, &view, seen_at).await?;
             }
@@ -153,19 +156,31 @@ impl<'a> Monitor<'a> {
                 return Ok(());
             }
             status.has_failed && (is_shown || is_down)
-                || is_shown && matches!(problem.kind, Kind::Postponed | Kind::Stopped)
+                || is_shown && problem.kind == Kind::Postponed
         };
         if !is_reported {
             self.report_missing(problem.kind.code(), problem, status).await;
         } else if let Some(host) = host.filter(|_| problem.kind == Kind::GameDown) {
             let view = doctor(host).await?;
-            // Like `status --check` without `--strict`, `doctor` only warns of a game that is gone or hung.
-            if !view.has_failed
-                && !words(&view.text).contains(&host.name())
-                && !view.text.contains("crash_rate")
-            {
+            // Like `status --check` without `--strict`, `doctor` only warns of a game whose program still runs.
+            if !view.has_failed && !words(&view.text).contains(&host.name()) {
                 self.report_missing("C11.doctor", problem, &view).await;
             }
+        }
+        Ok(())
+    }
+
+    /// Requires `status --check` to fail without `--strict`, if it shows that players lack a game or a change.
+    async fn check_severity(&self, problems: &[Problem], observer: &Host) -> Result<()> {
+        let journal = &self.fleet.testbed.journal;
+        let view = status_with(observer, "--check").await?;
+        let is_severe = |problem: &&Problem| {
+            let (record, now) = (journal.lock(), journal.now());
+            view.shown.iter().any(|one| problem.must_fail_check(one, observer.number, &record, now))
+        };
+        if let Some(problem) = problems.iter().find(is_severe).filter(|_| !view.has_failed) {
+            let message = format!("{}, but {} passes", problem.description, view.title);
+            self.report("severity".to_owned(), Finding::new("C11.check_passes", message), &view);
         }
         Ok(())
     }
@@ -243,7 +258,11 @@ impl<'a> Monitor<'a> {
 }
 
 async fn status(host: &Host) -> Result<View> {
-    let output = host.cli().run("status --check --strict --timeout 10s -o json").await?;
+    status_with(host, "--check --strict").await
+}
+
+async fn status_with(host: &Host, flags: &str) -> Result<View> {
+    let output = host.cli().run(&format!("status {flags} --timeout 10s -o json")).await?;
     let status = output.try_json().unwrap_or_default();
     let findings = items(&status["findings"]);
     let code = |finding: &Value| finding["code"].as_str().unwrap_or_default().to_owned();
@@ -252,7 +271,7 @@ async fn status(host: &Host) -> Result<View> {
     let describe = |finding: &Value| format!("{} {}", code(finding), finding["message"]);
     Ok(View {
         shown: shown.collect(),
-        title: format!("`status --check --strict` at host {}", host.number),
+        title: format!("`status {flags}` at host {}", host.number),
         has_failed: has_failed(&output)?,
         output: output.to_string(),
         text: Vec::from_iter(findings.iter().map(describe)).join("; "),
@@ -264,10 +283,7 @@ async fn doctor(host: &Host) -> Result<View> {
     let output = doctor.run(&[host.path("cairn.toml")]).await?;
     let report = output.try_json().unwrap_or_default();
     let failed = items(&report["checks"]).iter().filter(|check| check["result"] != "ok");
-    let is_down = |one: &&Value| {
-        matches!(one["code"].as_str(), Some("game_gone" | "game_hung" | "crash_rate"))
-    };
-    let warnings = items(&report["warnings"]).iter().filter(is_down);
+    let warnings = items(&report["warnings"]).iter().filter(|one| one["code"] == "game_gone");
     Ok(View {
         shown: Vec::new(),
         title: format!("`doctor` at host {}", host.number),

@@ -14,7 +14,7 @@ use crate::checks::success::{Decision, SLACK};
 use crate::fault::Fault;
 use crate::fleet::Fleet;
 use crate::game::{Version, rules};
-use crate::record::{Command, Intent};
+use crate::record::{Command, Intent, Mistake};
 use crate::scenario::{Action, Author, StagedOptions};
 use crate::testbed::KEYS;
 use crate::unit::Unit;
@@ -69,22 +69,31 @@ impl<'a> Operator<'a> {
         let shell = Shell { host: action.host().unwrap_or(0), keys: KEYS, retry: false };
         let index = self.fleet.testbed.journal.lock().commands.len();
         match *action {
-            Action::Release { harm, after, share, size, by, retry, .. } => {
+            Action::Release { harm, after, share, size, by, retry, mistakes, .. } => {
                 self.sizes.borrow_mut().insert(value, size);
-                {
+                let replaced = {
                     let mut record = self.fleet.testbed.journal.lock();
                     let transfer_time = record.topology.transfer_time(size);
                     record.transfer_time += transfer_time;
-                }
+                    Decision::last(&record).map(|last| Version::harmless(last.value))
+                };
                 let version = match by {
                     Author::Leftover => self.leftover.get().context("nothing was revoked")?,
                     _ => Version { value, harm, after, share },
                 };
                 self.release(Shell { retry, ..shell }, version, action.staged_options(), by)
                     .await?;
+                if let Some(replaced) = replaced.filter(|_| mistakes) {
+                    self.make_mistakes(index, &[Mistake::OldJob(replaced)]).await?;
+                }
             }
-            Action::Back { break_glass, retry, .. } => {
-                self.roll_back(Shell { retry, ..shell }, break_glass).await?;
+            Action::Back { break_glass, retry, mistakes, .. } => {
+                let from = self.roll_back(Shell { retry, ..shell }, break_glass).await?;
+                if let Some(bad) = from.filter(|_| mistakes).and_then(|from| self.released(from)) {
+                    let all =
+                        [Mistake::SecondRollback, Mistake::BackTo(bad), Mistake::SameChange(bad)];
+                    self.make_mistakes(index, &all).await?;
+                }
             }
             Action::Disable { .. } | Action::Enable { .. } => {
                 let is_disabled = matches!(action, Action::Disable { .. });
@@ -115,16 +124,20 @@ impl<'a> Operator<'a> {
                 _ => matches!(fault.action, Action::Move),
             };
             let is_lost = !record.layout.has_etcd() && record.faults.iter().any(loses_disk);
-            let refused =
-                record.commands.iter().filter(|one| is_lost && one.exit == Some(exit::USAGE));
-            Vec::from_iter(refused.filter_map(|one| match one.intent {
-                Intent::Release { version, needs_revoked_key: false, .. } => Some(version),
+            let commands = record.commands.iter().filter(|_| is_lost);
+            Vec::from_iter(commands.filter_map(|one| match (&one.intent, one.exit?) {
+                (Intent::Release { version, needs_revoked_key: false, .. }, exit::USAGE) => {
+                    Some((*version, version.to_string()))
+                }
+                (Intent::Mistake(Mistake::SameChange(version)), _) => {
+                    Some((*version, copy_number(*version)))
+                }
                 _ => None,
             }))
         };
-        for version in versions {
+        for (version, number) in versions {
             let shell = Shell { host: 0, keys: KEYS, retry: false };
-            self.publish(shell, version).await?.try_exits(exit::OK)?;
+            self.publish_as(shell, version, &number).await?.try_exits(exit::OK)?;
         }
         Ok(())
     }
@@ -176,15 +189,13 @@ impl<'a> Operator<'a> {
         self.end(&output).await;
         match output.code() {
             Some(exit::TIMEOUT) if staged.is_some() && self.has_games() => {
-                self.begin(Intent::Back { from: version.value, break_glass: false }, shell.host);
-                self.end(&self.change(plain, &format!("rollout abort --from {version}")).await?)
-                    .await;
+                let intent = Intent::Back { from: version.value, break_glass: false };
+                self.undo(plain, intent, &format!("rollout abort --from {version}")).await?;
             }
-            Some(exit::ROLLED_BACK) => {}
-            Some(exit::OK) if version.harm.is_none() => {}
-            _ => return Ok(()),
+            Some(exit::ROLLED_BACK) => self.repair_games(),
+            Some(exit::OK) if version.harm.is_none() => self.repair_games(),
+            _ => {}
         }
-        self.repair_games();
         Ok(())
     }
 
@@ -231,7 +242,8 @@ impl<'a> Operator<'a> {
         }
     }
 
-    async fn roll_back(&self, shell: Shell<'_>, break_glass: bool) -> Result<()> {
+    /// Returns the value of the version that it has tried to roll back, if there was one.
+    async fn roll_back(&self, shell: Shell<'_>, break_glass: bool) -> Result<Option<u32>> {
         let (from, target) = if self.has_games() {
             let intended = {
                 let record = self.fleet.testbed.journal.lock();
@@ -245,28 +257,85 @@ impl<'a> Operator<'a> {
                     self.channel(shell.host).await["version"].as_str().and_then(Version::value_of)
                 }
             };
-            let Some(from) = live.filter(|value| *value > 0) else { return Ok(()) };
+            let Some(from) = live.filter(|value| *value > 0) else { return Ok(None) };
             (from, format!("--from {}", Version::harmless(from)))
         } else {
             let mut live = self.live_values().into_iter().rev();
             let (from, to) = (live.next().unwrap_or(0), live.next().unwrap_or(0));
             (from, format!("--to {}", Version::harmless(to)))
         };
-        self.begin(Intent::Back { from, break_glass }, shell.host);
         let flag = if break_glass { "--break-glass" } else { "" };
-        self.end(&self.change(shell, &format!("rollback {target} {flag}")).await?).await;
+        let arguments = format!("rollback {target} {flag}");
+        self.undo(shell, Intent::Back { from, break_glass }, &arguments).await?;
+        Ok(Some(from))
+    }
+
+    /// Runs a rollback or an abort, and restarts the harmed games. Repeats it if it has waited for a hung one.
+    async fn undo(&self, shell: Shell<'_>, intent: Intent, arguments: &str) -> Result<()> {
+        let journal = &self.fleet.testbed.journal;
+        self.begin(intent.clone(), shell.host);
+        let output = self.change(shell, arguments).await?;
+        self.end(&output).await;
+        let now = journal.now();
+        let has_hung_game = journal.lock().games.iter().any(|run| run.hung_since(now).is_some());
         self.repair_games();
+        if output.code() == Some(exit::TIMEOUT) && has_hung_game {
+            self.begin(intent, shell.host);
+            self.end(&self.change(Shell { retry: false, ..shell }, arguments).await?).await;
+        }
         Ok(())
     }
 
-    /// Returns the values that the successful commands have asked for, in order, in a fleet without games.
+    /// Runs commands that must be refused, if the step whose first command has this index has succeeded. A
+    /// controller that a fault has touched may not know of that step.
+    async fn make_mistakes(&self, index: usize, mistakes: &[Mistake]) -> Result<()> {
+        let journal = &self.fleet.testbed.journal;
+        let (began, host) = match &journal.lock().commands[index..] {
+            // A second command is the repetition of a rollback, or the abort of a release.
+            [last] | [Command { intent: Intent::Back { .. }, .. }, last]
+                if last.exit == Some(exit::OK) =>
+            {
+                (last.began, last.host)
+            }
+            _ => return Ok(()),
+        };
+        for &mistake in mistakes {
+            if journal.lock().has_controller_fault(began, journal.now()) {
+                break;
+            }
+            let arguments = match mistake {
+                Mistake::SecondRollback => "rollback".to_owned(),
+                Mistake::BackTo(version) => format!("rollback --to {version}"),
+                Mistake::OldJob(version) => format!("rollout {version}"),
+                Mistake::SameChange(version) => {
+                    let shell = Shell { host, keys: KEYS, retry: false };
+                    self.publish_as(shell, version, &copy_number(version)).await?;
+                    format!("rollout {}", copy_number(version))
+                }
+            };
+            self.begin(Intent::Mistake(mistake), host);
+            let cli = self.cli(host, KEYS).args(&arguments);
+            self.record_exit(&cli.run("--actor colleague --reason mistake -o json").await?);
+        }
+        Ok(())
+    }
+
+    /// Returns the version with this value, if a command has released it.
+    fn released(&self, value: u32) -> Option<Version> {
+        self.fleet.testbed.journal.lock().commands.iter().find_map(|one| match one.intent {
+            Intent::Release { version, .. } if version.value == value => Some(version),
+            _ => None,
+        })
+    }
+
+    /// Returns the values that were released and not rolled back, in order, in a fleet without games.
     pub(crate) fn live_values(&self) -> Vec<u32> {
         let (record, mut values) = (self.fleet.testbed.journal.lock(), vec![0]);
         for command in record.commands.iter().filter(|command| command.exit == Some(exit::OK)) {
-            values.push(match command.intent {
-                Intent::Release { version, .. } => version.value,
-                _ => values[values.len().saturating_sub(2)],
-            });
+            match command.intent {
+                Intent::Release { version, .. } => values.push(version.value),
+                _ => values.truncate(values.len().max(2) - 1),
+            }
         }
         values
     }
@@ -302,9 +371,13 @@ impl<'a> Operator<'a> {
     }
 
     async fn publish(&self, shell: Shell<'_>, version: Version) -> Result<Output> {
+        self.publish_as(shell, version, &version.to_string()).await
+    }
+
+    async fn publish_as(&self, shell: Shell<'_>, version: Version, number: &str) -> Result<Output> {
         let source = self.source(version)?;
         let folder = source.strip_prefix(&self.fleet.testbed.directory)?.display();
-        self.run(shell, &format!("publish {folder} --version {version}")).await
+        self.run(shell, &format!("publish {folder} --version {number}")).await
     }
 
     fn source(&self, version: Version) -> Result<PathBuf> {
@@ -408,6 +481,13 @@ impl<'a> Operator<'a> {
 
     /// Ends the running command, and leaves the games time to follow it.
     async fn end(&self, output: &Output) {
+        self.record_exit(output);
+        if self.has_games() {
+            sleep(SLACK).await;
+        }
+    }
+
+    fn record_exit(&self, output: &Output) {
         let journal = &self.fleet.testbed.journal;
         if let Some(command) = journal.lock().commands.last_mut() {
             let last = |text: &str| text.lines().last().unwrap_or_default().to_owned();
@@ -418,10 +498,12 @@ impl<'a> Operator<'a> {
             (command.ended, command.exit) = (journal.now(), Some(output.code().unwrap_or(-1)));
             command.output = text.trim().chars().take(400).collect();
         }
-        if self.has_games() {
-            sleep(SLACK).await;
-        }
     }
+}
+
+/// Returns the number under which a version's content is published again.
+fn copy_number(version: Version) -> String {
+    format!("1.1.{}", version.value)
 }
 
 /// Runs a `rollout` in a new fleet, which refuses it until some host of the channel has joined. It may time out.

@@ -31,10 +31,16 @@ pub const ROLLOUTS: (&str, &str) =
 pub const HEALING: (&str, &str) = ("healing", "afterwards, timers fire and a release works");
 /// Checked in deployments with games.
 pub const GAMES: [(&str, &str); 6] = [
-    ("C1", "after exit code 0, the games do what the command named, except those that it listed"),
+    (
+        "C1",
+        "after exit code 0, the games do what the command named, except on the silent hosts that it listed",
+    ),
     ("C5", "decisions last, and a revoked key stays revoked"),
     ("C9", "a harmful version stays on its canaries, and a harmless one completes"),
-    ("C10", "a rollback goes back one version, also when it is retried"),
+    (
+        "C10",
+        "a rollback goes back one version, also when it is repeated, and no command undoes another by mistake",
+    ),
     ("C11", "whatever is wrong for a minute is a finding, and a healed fleet has none"),
     HEALING,
 ];

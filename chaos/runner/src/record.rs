@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use crate::deployment::Layout;
 use crate::fault::{Fault, Paths};
 use crate::game::fate::Fate;
-use crate::game::{Game, Harm, Kind, Use, Version};
+use crate::game::{Game, Harm, Kind, Source, Use, Version};
 use crate::network::Topology;
 use crate::scenario::{Action, StagedOptions};
 
@@ -140,6 +140,20 @@ pub(crate) enum Intent {
     Switch { is_disabled: bool },
     Revoke,
     AddKeys,
+    Mistake(Mistake),
+}
+
+/// A command that would undo the one before it, without asking for that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mistake {
+    /// A colleague answers the same alert with a plain `rollback`.
+    SecondRollback,
+    /// `rollback --to` names the version that was just rolled back.
+    BackTo(Version),
+    /// A pipeline releases the content of that version under a new number.
+    SameChange(Version),
+    /// The job that released the replaced version runs again.
+    OldJob(Version),
 }
 
 /// A period in which a long-lived game or a series of matches does not serve players.
@@ -184,6 +198,13 @@ impl GameRun {
         Some((self.harmed?.0, self.uses.last()?.1.version.value))
     }
 
+    /// Returns the time since which the game hangs, if it has the SDK and its process still exists at `at`.
+    pub(crate) fn hung_since(&self, at: Duration) -> Option<Duration> {
+        let exists = self.game.reads == Source::Sdk && self.ended.is_none_or(|(end, _)| end > at);
+        let (since, harm) = self.harmed?;
+        (exists && harm == Harm::Hang && since <= at).then_some(since)
+    }
+
     pub(crate) fn first_use_of(&self, value: u32) -> Option<Duration> {
         self.uses.iter().find(|(_, what)| what.version.value == value).map(|(at, _)| *at)
     }
@@ -220,6 +241,11 @@ impl Command {
             step,
             output,
         }
+    }
+
+    /// Whether it is a rollback or a kill, which must fail while a game keeps what it takes away.
+    pub(crate) fn is_emergency(&self) -> bool {
+        matches!(self.intent, Intent::Back { .. } | Intent::Switch { is_disabled: true })
     }
 }
 
@@ -263,6 +289,39 @@ impl Record {
             return self.layout.has_etcd() && controllers.any(|other| fault.loss(other, host) > 0);
         }
         controllers.any(|other| !self.paths([fault]).connect(host, other))
+    }
+
+    /// Whether a fault acts on a controller or on etcd in a period.
+    pub(crate) fn has_controller_fault(&self, from: Duration, to: Duration) -> bool {
+        self.faults_in(from, to).any(|fault| {
+            let mut hosts = (0..self.layout.controllers()).chain([self.layout.hosts]);
+            hosts.any(|host| self.touches(fault, host))
+        })
+    }
+
+    /// Returns the fault that has stopped or killed a host's agent at `at`, if it is no controller and no pod, and if
+    /// nothing keeps `observer` and the controllers from finding its port closed.
+    pub(crate) fn closed_port(&self, host: u8, observer: u8, at: Duration) -> Option<&Fault> {
+        let layout = self.layout;
+        let ends_agents = |fault: &Fault| {
+            matches!(fault.action, Action::Stop { .. } | Action::Kill { newcomer: false, .. })
+                && fault.hosts.iter().all(|one| !layout.is_controller(*one) && !layout.is_pod(*one))
+        };
+        let spares_network = |fault: &Fault| {
+            ends_agents(fault)
+                || matches!(
+                    fault.action,
+                    Action::Deploy { .. } | Action::Busy { .. } | Action::Edit { .. }
+                )
+        };
+        let mut dialers = (0..layout.controllers()).chain([observer]);
+        dialers.all(|from| !self.topology.is_impaired(from, host)).then_some(())?;
+        self.faults.iter().find(|fault| {
+            ends_agents(fault)
+                && fault.hosts.contains(&host)
+                && fault.overlaps(at, at)
+                && self.faults_in(fault.from, at).all(spares_network)
+        })
     }
 
     /// Whether no fault and no outage touches a period.
@@ -325,6 +384,16 @@ impl fmt::Display for Command {
             Intent::Switch { is_disabled: false } => write!(f, "the unkill"),
             Intent::Revoke => write!(f, "the revocation"),
             Intent::AddKeys => write!(f, "the second administrator's key list"),
+            Intent::Mistake(Mistake::SecondRollback) => write!(f, "the second plain rollback"),
+            Intent::Mistake(Mistake::BackTo(version)) => {
+                write!(f, "the rollback to the quarantined {version}")
+            }
+            Intent::Mistake(Mistake::SameChange(version)) => {
+                write!(f, "the release of a copy of {version}")
+            }
+            Intent::Mistake(Mistake::OldJob(version)) => {
+                write!(f, "the rerun of the release of {version}")
+            }
         }?;
         write!(f, " at host {} ({:.1} s)", self.host, self.began.as_secs_f64())
     }

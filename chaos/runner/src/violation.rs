@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// The code of every kind of violation; see `docs/chaos.md`.
-pub(crate) const CODES: [&str; 30] = [
+pub(crate) const CODES: [&str; 33] = [
     "I1",
     "I1.stored_cursor",
     "I2",
@@ -16,12 +16,14 @@ pub(crate) const CODES: [&str; 30] = [
     "I16",
     "C1.wrong_value",
     "C1.no_game_host",
+    "C1.unnamed",
     "C5.undone",
     "C5.revoked_key",
     "C9.harm_passed",
     "C9.false_rollback",
     "C9.false_hold",
     "C10.wrong_target",
+    "C10.not_refused",
     "C11.game_down",
     "C11.wrong_version",
     "C11.crashes",
@@ -29,6 +31,7 @@ pub(crate) const CODES: [&str; 30] = [
     "C11.unlisted",
     "C11.timer",
     "C11.doctor",
+    "C11.check_passes",
     "C11.false_alarm",
     "healing.release",
     "healing.timers",

@@ -31,7 +31,7 @@ pub(crate) enum Kind {
     WrongVersion,
     /// A busy server that keeps an earlier version. It needs only a warning.
     Postponed,
-    /// A game on an earlier version whose agent has stopped. It also needs only a warning.
+    /// A game on an earlier version whose agent has stopped.
     Stopped,
     Host,
     Disk,
@@ -98,6 +98,30 @@ impl Problem {
                     .any(|fault| record.touches(fault, observer) && record.touches(fault, host));
         is_named && (has_code(self.kind.finding_codes()) || is_silent && has_code(&["member_down"]))
             || (layout.is_controller(host) || is_apart) && has_code(&NO_CONTROLLER)
+    }
+
+    /// Whether `status --check` must fail without `--strict`, if it shows this finding for the problem.
+    pub(crate) fn must_fail_check(
+        &self,
+        shown: &Shown,
+        observer: u8,
+        record: &Record,
+        now: Duration,
+    ) -> bool {
+        let has_one_server = |host: u8| {
+            let mut runs = record.games.iter().filter(|run| run.place.host == host);
+            !record.layout.is_pod(host)
+                && runs.all(|run| (run.place.game, run.game.kind) == (0, GameKind::Server))
+        };
+        let is_severe = match &*shown.code {
+            "game_gone" => self.host.is_some_and(has_one_server),
+            "agent_stopped" => {
+                let stop = self.host.and_then(|host| record.closed_port(host, observer, now));
+                stop.is_some_and(|stop| stop.from + DEADLINE <= now)
+            }
+            code => ["game_hung", "game_stuck", "crash_loop", "crash_rate"].contains(&code),
+        };
+        is_severe && self.is_shown_by(shown, observer, record, now)
     }
 
     /// Whether it concerns `hosts`, which are rejoining a moved controller. The first to arrive ends the controller's

@@ -1,13 +1,17 @@
-//! C1, C5 and C10: after exit code 0 the games do what the command named, and keep doing so.
+//! C1, C5 and C10: after exit code 0 the games do what the command named, and keep doing so. No command undoes another
+//! by mistake.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cairn_harness::exit;
 
+use super::findings::{DEADLINE, last_absence};
 use super::limits::{Case, REJOIN, has_lost_every_copy};
 use super::{Coverage, Judged};
 use crate::fault::Fault;
-use crate::game::{Source, Use, Version};
+use crate::game::{Kind, Source, Use, Version};
+use crate::operator::words;
 use crate::record::{Command, Ending, GameRun, Intent, RECOVERY, Record};
 use crate::rollout::Rollout;
 use crate::scenario::{Action, EndState};
@@ -31,7 +35,7 @@ impl Goal {
             Intent::Release { version, .. } => Some(Goal::Value(version.value)),
             Intent::Back { .. } => command.named.map(Goal::Value),
             Intent::Switch { is_disabled } => Some(Goal::Disabled(is_disabled)),
-            Intent::Revoke | Intent::AddKeys => None,
+            Intent::Revoke | Intent::AddKeys | Intent::Mistake(_) => None,
         }
     }
 
@@ -56,11 +60,12 @@ pub(crate) fn check(record: &Record, now: Duration, coverage: &mut Coverage) -> 
     for (index, command) in record.commands.iter().enumerate() {
         let earlier = &record.commands[..index];
         found.extend(false_success(record, command));
-        found.extend(wrong_target(earlier, command));
+        found.extend(wrong_target(record, earlier, command));
         let judged = match command.intent {
             Intent::Release { needs_revoked_key: true, version, .. } => {
                 revoked_key_accepted(record, earlier, command, version)
             }
+            Intent::Mistake(_) => accepted_mistake(record, command),
             // These have their own check.
             Intent::Release { staged: Some(_), .. } => continue,
             _ => needless_failure(record, earlier, command),
@@ -116,7 +121,15 @@ fn false_success(record: &Record, command: &Command) -> Vec<Finding> {
         // `agents of CHANNEL` stands for all pods.
         let is_listed = command.exceptions.contains(&run.node)
             || record.layout.is_pod(host) && command.exceptions.contains("agents");
+        // Only its last report tells of the games beside an agent that was killed.
+        let is_known = |end: &Fault| {
+            matches!(end.action, Action::Stop { .. })
+                || run.game.reads == Source::Sdk && run.started + REJOIN <= end.from
+        };
+        let end = record.closed_port(host, command.host, at).filter(|_| command.is_emergency());
+        let is_stranded = end.is_some_and(|end| end.from + REJOIN <= ended && is_known(end));
         is_listed
+            && !is_stranded
             && (faults().any(|fault| fault.disables(host) || halts(fault))
                 || !record.paths(faults()).connect(command.host, host))
     };
@@ -124,7 +137,15 @@ fn false_success(record: &Record, command: &Command) -> Vec<Finding> {
     let is_edited = |run: &GameRun| {
         run.first_use_of(Version::EDITED.value).is_some_and(|since| since + SLACK >= ended)
     };
-    let runs = record.games.iter().filter(|run| run.played_until() > at || run.started > ended);
+    // By C11, Cairn knows of a game that has hung for a minute beside its agent. It evaluates no killed rule.
+    let is_stuck = |run: &GameRun| {
+        let since = run.hung_since(ended).map(|at| at.max(last_absence(record, run.place.host)));
+        matches!(command.intent, Intent::Back { .. })
+            && run.game.kind != Kind::Job
+            && since.is_some_and(|since| command.began.saturating_sub(since) >= DEADLINE)
+    };
+    let runs = record.games.iter();
+    let runs = runs.filter(|run| run.played_until() > at || run.started > ended || is_stuck(run));
     let mut wrong = runs.filter_map(|run| Some((run, goal.mismatch(run, run.last_use(at)?.1)?)));
     let mut found = Vec::<Finding>::new();
     for (run, mismatch) in
@@ -154,11 +175,11 @@ fn false_success(record: &Record, command: &Command) -> Vec<Finding> {
 
 /// A rollback goes to the last earlier version that went live and was not rolled back. A version whose command
 /// has an unknown result may be the target, and may be skipped.
-fn wrong_target(earlier: &[Command], command: &Command) -> Option<Finding> {
-    let (&Intent::Back { from, .. }, Some(Goal::Value(target))) =
-        (&command.intent, Goal::of(command))
-    else {
-        return None;
+fn wrong_target(record: &Record, earlier: &[Command], command: &Command) -> Option<Finding> {
+    let Intent::Back { from, .. } = command.intent else { return None };
+    let target = match Goal::of(command) {
+        Some(Goal::Value(target)) => target,
+        _ => observed_target(record, command)?,
     };
     // Each of these returns the exit codes of the commands that match.
     let releases = |value| {
@@ -181,6 +202,35 @@ fn wrong_target(earlier: &[Command], command: &Command) -> Option<Finding> {
         let message = format!("{command} went to {}", Version::harmless(target));
         Finding::new("C10.wrong_target", message)
     })
+}
+
+/// Returns the value to which a game went back during a rollback that the coordinator ordered, and that timed out.
+fn observed_target(record: &Record, command: &Command) -> Option<u32> {
+    let (&Intent::Back { from, break_glass: false }, Some(exit::TIMEOUT)) =
+        (&command.intent, command.exit)
+    else {
+        return None;
+    };
+    record.games.iter().flat_map(|run| run.uses.array_windows()).find_map(
+        |[(_, old), (at, new)]| {
+            let goes_back = old.version.value == from && new.version.value < from;
+            (goes_back && (command.began..=command.ended).contains(at)).then_some(new.version.value)
+        },
+    )
+}
+
+/// [`check_lasting`] shows that a refusal has left the games alone.
+fn accepted_mistake(record: &Record, command: &Command) -> Judged {
+    match command.exit {
+        Some(exit::USAGE | exit::FINDINGS | exit::CONFLICT) => Ok(None),
+        _ if record.has_controller_fault(command.began, command.ended) => {
+            Err("was not refused during a fault")
+        }
+        _ => {
+            let message = format!("{command} was not refused: {}", command.output);
+            Ok(Some(Finding::new("C10.not_refused", message)))
+        }
+    }
 }
 
 fn revoked_key_accepted(
@@ -206,19 +256,46 @@ fn revoked_key_accepted(
     Ok(Some(Finding::new("C5.revoked_key", message)))
 }
 
-/// A command waits for every host, so a fault on any of them touches it.
+/// Returns the nodes on which a game could not follow a command before its end: it hung, or its agent was stopped.
+fn unreached_nodes(record: &Record, command: &Command) -> BTreeSet<String> {
+    let ended = command.ended;
+    // A process may end between the command's last poll and its exit.
+    let is_hung = |run: &&GameRun| run.hung_since(ended.saturating_sub(SLACK)).is_some();
+    let stops = record.faults_in(ended, ended);
+    let stopped = stops.filter(|fault| matches!(fault.action, Action::Stop { .. }));
+    let stopped = stopped.flat_map(|fault| &fault.hosts).map(|host| format!("host-{host}"));
+    record.games.iter().filter(is_hung).map(|run| run.node.clone()).chain(stopped).collect()
+}
+
+/// A command waits for every host, so a fault on any of them touches it. The exception is the timeout of a rollback
+/// or a kill while other agents stop in an orderly way: that needs a game that it has not reached.
 fn needless_failure(record: &Record, earlier: &[Command], command: &Command) -> Judged {
     let last_switch = earlier.iter().rfind(|other| matches!(other.intent, Intent::Switch { .. }));
     let is_killed = last_switch.is_some_and(|kill| {
         matches!(Goal::of(kill), Some(Goal::Disabled(true))) && !has_lost_every_copy(record, kill)
     });
+    let has_waited = command.is_emergency() && command.exit == Some(exit::TIMEOUT);
+    let explains = |fault: &Fault| {
+        let is_orderly = matches!(
+            fault.action,
+            Action::Stop { .. } | Action::Reboot { .. } | Action::ScaleIn { .. }
+        );
+        let is_needed = |host: &u8| record.layout.is_controller(*host) || *host == command.host;
+        !(has_waited && is_orderly) || fault.hosts.iter().any(is_needed)
+    };
+    let unreached = unreached_nodes(record, command);
     match command.intent {
         _ if command.exit == Some(exit::OK) => Ok(None),
         _ if command.exit.is_none() => Err("did not end"),
         // An old key list may be refused. The next release shows whether the revocation has lasted.
         Intent::AddKeys => Ok(None),
-        _ if record.faults_in(command.began, command.ended).next().is_some() => {
+        _ if record.faults_in(command.began, command.ended).any(explains) => {
             Err("failed during a fault")
+        }
+        _ if has_waited && !unreached.is_empty() => {
+            let message = format!("{command} names none of {unreached:?}: {}", command.output);
+            let is_unnamed = unreached.is_disjoint(&words(&command.output));
+            Ok(is_unnamed.then(|| Finding::new("C1.unnamed", message)))
         }
         Intent::Switch { is_disabled: false }
             if command.exit == Some(exit::USAGE) && !is_killed =>
@@ -227,7 +304,7 @@ fn needless_failure(record: &Record, earlier: &[Command], command: &Command) -> 
         }
         // Harmed games are the reason for a rollback, and no excuse for one.
         Intent::Release { .. } | Intent::Switch { .. }
-            if !record.is_calm(command.began, command.ended) =>
+            if !has_waited && !record.is_calm(command.began, command.ended) =>
         {
             Err("failed while games were down")
         }
@@ -265,7 +342,7 @@ impl Decision<'_> {
                 {
                     version.value
                 }
-                _ => return None,
+                _ => observed_target(record, command)?,
             };
             return Some(Decision { value, since, command: Some(command) });
         }

@@ -10,7 +10,7 @@ use crate::deployment::{Deployment, Layout};
 use crate::fault::Fault;
 use crate::game::{Game, Harm, Source, Use, Version};
 use crate::network::Topology;
-use crate::record::{Command, Ending, GameRun, Intent, Place, Record};
+use crate::record::{Command, Ending, GameRun, Intent, Mistake, Place, Record};
 use crate::scenario::{Action, StagedOptions};
 use crate::violation::Finding;
 
@@ -193,6 +193,56 @@ fn success_holds_for_every_game_that_was_not_rightly_listed() {
         (fleet().command(Intent::Switch { is_disabled: true }, 0, |_| {}), "C1.wrong_value"),
         (fleet().game(1, |run| run.ended = Some((s(5), Ending::Died))), "requests"),
     ] {
+        assert_eq!(codes(|all| success::check(&record, s(200), all)), expected, "{record}");
+    }
+}
+
+#[test]
+fn a_rollback_fails_exactly_while_it_knows_a_game_that_keeps_the_version() {
+    let bad = || fleet().uses(1, 10, NEW).uses(2, 10, NEW).uses(1, 101, OLD);
+    let hung = |at| bad().game(2, |run| run.harmed = Some((s(at), Harm::Hang)));
+    let stopped = || bad().fault("stop", 2, 90, 200);
+    let behind_nat = || {
+        let mut record = stopped();
+        record.topology.dial_out.insert(2);
+        record
+    };
+    for (record, exit, output, expected) in [
+        (hung(20), 0, "", "C1.wrong_value"),
+        (hung(99), 0, "", ""),
+        (hung(20).fault("upgrade", 2, 60, 61), 0, "", ""),
+        (hung(20), 5, "stuck on host-2", ""),
+        (hung(20), 5, "stuck", "C1.unnamed"),
+        (stopped(), 0, "host-2", "C1.wrong_value"),
+        (stopped().fault("isolate", 0, 85, 95), 0, "host-2", ""),
+        (bad().fault("kill", 2, 90, 200), 0, "host-2", "C1.wrong_value"),
+        (bad().fault("pause", 2, 90, 200), 0, "host-2", ""),
+        (behind_nat(), 0, "host-2", ""),
+        (stopped(), 5, "stopped: host-2", ""),
+        (stopped(), 5, "stopped", "C1.unnamed"),
+        (bad().fault("stop", 2, 99, 103).uses(2, 105, OLD), 5, "host-2", "requests"),
+        (bad().fault("scale_in", 2, 90, 200), 5, "host-2", "requests"),
+        (bad().fault("isolate", 2, 90, 200), 5, "host-2", "?"),
+    ] {
+        let record = record.command(Intent::Back { from: 1, break_glass: false }, exit, |one| {
+            (one.named, one.output) = (Some(0), output.to_owned());
+            one.exceptions = crate::operator::words(output);
+        });
+        assert_eq!(codes(|all| success::check(&record, s(200), all)), expected, "{record}");
+    }
+    let timed_out = stopped().command(Intent::Back { from: 1, break_glass: false }, 5, |_| {});
+    assert_eq!(codes(|all| success::check_lasting(&timed_out, s(300), all)), "C5.undone");
+}
+
+#[test]
+fn a_mistake_is_refused() {
+    for (record, exit, expected) in [
+        (fleet(), 7, ""),
+        (fleet(), 0, "C10.not_refused"),
+        (fleet().fault("isolate", 2, 90, 200), 5, "C10.not_refused"),
+        (fleet().fault("kill", 0, 110, 200), 6, "?"),
+    ] {
+        let record = record.command(Intent::Mistake(Mistake::SecondRollback), exit, |_| {});
         assert_eq!(codes(|all| success::check(&record, s(200), all)), expected, "{record}");
     }
 }
@@ -464,6 +514,23 @@ fn a_finding_needs_a_fitting_code_and_host() {
         let shown = Shown { code: code.to_owned(), words: [node.to_owned()].into() };
         let problem = &findings::due(&record, s(80))[0];
         assert_eq!(problem.is_shown_by(&shown, 0, &record, s(80)), expected, "{code} {node}");
+    }
+}
+
+#[test]
+fn a_plain_check_fails_unless_the_program_may_still_run() {
+    let dead = || fleet().uses(1, 10, BAD).crash(1, 10);
+    let stale = || fleet().uses(2, 101, NEW).release(0, &[]).fault("stop", 1, 90, 300);
+    for (record, code, expected) in [
+        (dead(), "game_hung", true),
+        (dead(), "game_gone", true),
+        (dead().matches(OLD, 50, 0, 1), "game_gone", false),
+        (stale(), "agent_stopped", true),
+        (stale().fault("cut", 0, 100, 110), "agent_stopped", false),
+    ] {
+        let shown = Shown { code: code.to_owned(), words: ["host-1".to_owned()].into() };
+        let problem = &findings::due(&record, s(200))[0];
+        assert_eq!(problem.must_fail_check(&shown, 0, &record, s(200)), expected, "{record}");
     }
 }
 

@@ -72,6 +72,8 @@ const ROUND: u64 = 20;
 
 struct Draw {
     rng: StdRng,
+    /// Chooses the commands that mistakes follow, without changing the rest of a seed's scenario.
+    mistakes: StdRng,
     world: World,
     has_previous: bool,
     has_revoked: bool,
@@ -106,7 +108,9 @@ fn scenario(seed: u64, has_previous: bool, mut rng: StdRng) -> String {
     let world = World::draw(seed, &mut rng);
     let start =
         if world.has_many_matches { rng.pick(&[2, BASELINE_S, BASELINE_S, BASELINE_S]) } else { 2 };
-    let mut draw = Draw { rng, world, has_previous, has_revoked: false, steps: Vec::new() };
+    let mistakes = StdRng::seed_from_u64(!seed);
+    let mut draw =
+        Draw { rng, mistakes, world, has_previous, has_revoked: false, steps: Vec::new() };
     if draw.world.has_nat_sites && draw.rng.chance(50) {
         draw.lose_seed(start);
     } else {
@@ -351,9 +355,12 @@ impl Draw {
     /// Adds a command at any controller. It is expected to take `duration`.
     fn command(&mut self, at: u32, duration: u32, action: &str, options: &str) {
         let host = self.rng.random_range(0..self.world.layout.controllers());
-        let retries = matches!(action, "release" | "back") && self.rng.chance(20);
-        let retry = if retries { "retry = true\n" } else { "" };
-        self.step(at, duration, format!("do = \"{action}\"\nhost = {host}\n{options}{retry}"));
+        let mut text = format!("do = \"{action}\"\nhost = {host}\n{options}");
+        if matches!(action, "release" | "back") {
+            text += if self.rng.chance(20) { "retry = true\n" } else { "" };
+            text += if self.mistakes.chance(70) { "mistakes = true\n" } else { "" };
+        }
+        self.step(at, duration, text);
     }
 
     fn step(&mut self, at: u32, duration: u32, text: String) {
@@ -405,6 +412,7 @@ mod tests {
             "size",
             "warm",
             "share",
+            "mistakes",
             "\"fail\"",
         ] {
             assert!(all.contains(key), "{key}");

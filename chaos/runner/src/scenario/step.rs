@@ -138,6 +138,9 @@ pub enum Action {
         /// Interrupts the command, and runs it again.
         #[serde(default)]
         retry: bool,
+        /// Afterwards, the job of the replaced version runs again.
+        #[serde(default)]
+        mistakes: bool,
     },
     /// Rolls back to the previous version.
     Back {
@@ -149,6 +152,9 @@ pub enum Action {
         /// Interrupts the command, and runs it again.
         #[serde(default)]
         retry: bool,
+        /// Afterwards, a colleague rolls back again, and tries to bring the version and its content back.
+        #[serde(default)]
+        mistakes: bool,
     },
     /// Disables the games' rule with `cairn kill`.
     Disable {
@@ -231,6 +237,10 @@ impl Step {
         if let Action::Reroute { delay, .. } = self.action {
             ensure!(delay <= DELAY_MAX, "delay = {delay:?}: at most {DELAY_MAX:?}");
         }
+        ensure!(
+            !matches!(self.action, Action::Back { break_glass: true, mistakes: true, .. }),
+            "mistakes cannot follow break_glass, of which the controllers may not know"
+        );
         self.check_order(scenario)?;
         self.check_deployment(scenario)?;
         self.check_rollout()?;
@@ -311,6 +321,9 @@ impl Step {
         let (layout, label) = (scenario.layout(), self.action.label());
         let deployment = layout.deployment;
         let is_supported = match self.action {
+            Action::Release { mistakes: true, .. } | Action::Back { mistakes: true, .. } => {
+                layout.has_games()
+            }
             Action::Lose { .. } | Action::Roam { .. } => !layout.has_games(),
             Action::Move => {
                 ensure!(deployment == Deployment::Embedded, "move needs deployment = \"embedded\"");
