@@ -17,6 +17,8 @@ mod comparison;
 mod compiled;
 mod content;
 mod data_table;
+#[doc(hidden)]
+pub mod edits;
 mod estimate;
 mod file;
 mod guided;

@@ -10,6 +10,7 @@ pub(super) mod words;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
+use cairn_merkle::Digest;
 use wasmparser::{FunctionBody, Operator, Parser, Payload};
 
 use super::compiled::value_slots;
@@ -134,6 +135,24 @@ impl<'a> Expressions<'a> {
             }
         }
         found
+    }
+
+    /// Hashes expressions, so that they can be compared with those of any version. `known` caches each id's digest.
+    pub(super) fn digest(&self, ids: &[Id], known: &mut Vec<Digest>) -> Digest {
+        fn joined<'i>(ids: impl Iterator<Item = &'i Id>, known: &[Digest]) -> Vec<u8> {
+            ids.flat_map(|id| known[id.0 as usize].0).collect()
+        }
+        // Operands have lower ids.
+        for node in &self.nodes[known.len()..] {
+            let bytes = match node {
+                Node::Apply(opcode, operands) => {
+                    [vec![0, *opcode], joined(operands.iter().flatten(), known)].concat()
+                }
+                leaf => format!("{leaf:?}").into_bytes(),
+            };
+            known.push(Digest::of(&bytes));
+        }
+        Digest::of(&joined(ids.iter(), known))
     }
 
     fn node(&self, id: Id) -> &Node {

@@ -2,7 +2,7 @@
 
 mod amounts;
 mod completeness;
-mod content;
+pub(super) mod content;
 mod edits;
 mod equivalence;
 mod loot;
@@ -16,7 +16,7 @@ use crate::emit;
 use crate::lang::{self, Source};
 use crate::manifest::Provenance;
 
-const BASE: &str = r#"
+pub(super) const BASE: &str = r#"
 ruleset "hunt" {
   dialect = 1
   context = "hunt@1"
@@ -74,7 +74,7 @@ rule "dragon" {
 "#;
 
 /// 2026-12-01, a Tuesday.
-const AT: i64 = 1_796_083_200_000;
+pub(super) const AT: i64 = 1_796_083_200_000;
 
 pub(crate) fn contents(text: &str, sources: bool) -> Contents {
     let source = Source { name: "hunt.rules.hcl".to_owned(), text: text.to_owned() };

@@ -46,7 +46,7 @@ const WEAPONS: &str = "id,name,damage,rarity\naxe,Axe,12,common\nclub,Club,3,rar
 
 /// The rule source, the table sources, and the plain files under `config/`.
 #[derive(Clone)]
-pub(super) struct Folder(BTreeMap<&'static str, Vec<u8>>);
+pub(in crate::plan) struct Folder(BTreeMap<&'static str, Vec<u8>>);
 
 impl Inputs for Folder {
     fn table(&self, from: &str, _: Option<&str>) -> Result<std::sync::Arc<Grid>, Problem> {
@@ -64,12 +64,12 @@ impl Inputs for Folder {
 }
 
 impl Folder {
-    pub(super) fn new() -> Folder {
+    pub(in crate::plan) fn new() -> Folder {
         let empty = Folder(BTreeMap::new());
         empty.with("rules", RULES).with("weapons.csv", WEAPONS).with("config/a.txt", "a\n")
     }
 
-    pub(super) fn with(mut self, path: &'static str, bytes: impl Into<Vec<u8>>) -> Folder {
+    pub(in crate::plan) fn with(mut self, path: &'static str, bytes: impl Into<Vec<u8>>) -> Folder {
         self.0.insert(path, bytes.into());
         self
     }
@@ -81,7 +81,7 @@ impl Folder {
         self.with(path, text.replace(from, to))
     }
 
-    pub(super) fn contents(&self, has_sources: bool) -> Contents {
+    pub(in crate::plan) fn contents(&self, has_sources: bool) -> Contents {
         let text = String::from_utf8(self.0["rules"].clone()).unwrap();
         let source = Source { name: "shop.rules.hcl".to_owned(), text };
         let compiled = lang::compile(&[source], self, Options::default());
