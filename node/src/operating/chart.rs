@@ -5,15 +5,19 @@ use std::path::PathBuf;
 use cairn_cli::flags::{ChannelArgs, NodeArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
+use cairn_client::compare::Downloads;
 use cairn_kubernetes::chart;
 use cairn_merkle::Digest;
+use cairn_types::duration;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
-use cairn_types::versions::Versions;
-use cairn_types::{duration, suggest};
+use cairn_types::text::{sanitize, shell_command};
 use serde::Serialize;
 
+use super::operation::changed_channel;
+use super::preflight;
 use super::step_args::StepArgs;
+use super::typed::Typed;
 
 const EXAMPLES: &str = "Example:
   cairn chart package 1.4.2 --channel treasure_hunt/prod  write treasure_hunt-1.4.2.tgz";
@@ -45,6 +49,8 @@ enum Action {
 #[derive(Debug, clap::Args)]
 #[command(before_help = PACKAGE_EXAMPLES)]
 pub struct PackageArgs {
+    #[command(flatten)]
+    typed: Typed<PackageArgs>,
     /// Published version to package
     version: String,
     /// Output directory
@@ -53,6 +59,9 @@ pub struct PackageArgs {
     /// Let the chart release the version even if it breaks triggers that running games use
     #[arg(long)]
     allow_breaking: bool,
+    /// Package the version even if it brings back every change of a quarantined one
+    #[arg(long = "override")]
+    overrides: bool,
     #[command(flatten)]
     steps: StepArgs,
     #[command(flatten)]
@@ -72,21 +81,22 @@ struct Report<'a> {
     helm_timeout: Option<String>,
 }
 
-/// Exit code 2 for an unpublished version, 6 if the agent or the coordinator is unreachable.
+/// Exit code 2 for a version that is unpublished or brings back a quarantined one, 6 if the agent or the coordinator is unreachable.
 pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     let Action::Package(args) = &args.action;
     let strategy = args.steps.strategy(false)?;
     let client = args.node.client()?;
-    let channel = channel::resolve(&client, args.channel.channel.as_deref()).await?;
-    let versions: Versions = client.read(&format!("/v1/versions?channel={channel}")).await?;
-    let known = || versions.versions.iter().map(|known| known.version.as_str());
-    let found = versions.versions.iter().find(|known| known.version == args.version);
-    let found = found.ok_or_else(|| {
-        let (version, ruleset) = (&args.version, &versions.ruleset);
-        Failure::usage(format!("version `{version}` of {ruleset} was never published"))
-            .hint(suggest::unpublished(version, known()))
-    })?;
-    let path = args.out.join(format!("{}-{}.tgz", versions.ruleset, found.version));
+    let channel = changed_channel(&client, args.channel.channel.as_deref()).await?;
+    let (target, found) = channel::find_described(&client, &channel, &args.version).await?;
+    // The bridge does not compare content, so this is the last check before the release.
+    let current = channel::read(&client, &channel).await?;
+    let named = ["chart", "package", &args.version, "--channel", &channel].map(str::to_owned);
+    let command = [named.to_vec(), args.typed.without(&["channel"])].concat();
+    let command = sanitize(&shell_command(&command)).into_owned();
+    let downloads = Downloads::new(&client, []);
+    preflight::check_quarantine(&downloads, &current, &target, args.overrides, &command).await?;
+    let ruleset = channel.split('/').next().unwrap_or_default();
+    let path = args.out.join(format!("{ruleset}-{}.tgz", found.version));
     let values = chart::Values {
         channel: &channel,
         steps: args.steps.steps(),
@@ -94,7 +104,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         gates: args.steps.gates(),
         allow_breaking: args.allow_breaking,
     };
-    let written = chart::package(&versions.ruleset, found, &values).and_then(|archive| {
+    let written = chart::package(ruleset, &found, &values).and_then(|archive| {
         std::fs::create_dir_all(&args.out)?;
         std::fs::write(&path, archive)
     });
@@ -107,7 +117,7 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     match format {
         Format::Json => output::json(&Report {
             chart,
-            ruleset: &versions.ruleset,
+            ruleset,
             version: &found.version,
             channel: &channel,
             digest: found.digest,

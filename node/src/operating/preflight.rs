@@ -1,4 +1,4 @@
-//! Pre-release checks: prints warnings, and rejects a version that breaks running games.
+//! Pre-release checks: prints warnings, and rejects a version that breaks running games or was rolled back.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use cairn_client::compare::{self, Downloads};
 use cairn_control::admission::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::uses::{Assessment, Strictness};
-use cairn_control::command::{line, lockout};
+use cairn_control::command::{line, lockout, quarantine};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
 use cairn_types::channels::Channel;
@@ -88,6 +88,39 @@ pub(super) fn check_key_list(
         Failure::usage(reason)
             .hint(format!("nothing was changed; run `cairn keys send {}` first", dir.display()))
     })
+}
+
+/// Refuses a version that brings back every change of a quarantined one. The refusal repeats `command`.
+///
+/// # Errors
+/// Exit code 2 for such a version, unless `overrides`, and any failure to compare it.
+pub(super) async fn check_quarantine(
+    downloads: &Downloads<'_>,
+    current: &Channel,
+    target: &BundleRef,
+    overrides: bool,
+    command: &str,
+) -> Result<(), Failure> {
+    if overrides || !quarantine::needs_comparison(current, target) {
+        return Ok(());
+    }
+    let compare = async {
+        download_with_retry(downloads, target, ARRIVAL_TIMEOUT).await?;
+        compare::brought_back(downloads, current, target).await
+    };
+    match Box::pin(compare).await {
+        Ok(None) => Ok(()),
+        Ok(Some(reason)) => Err(quarantine::refusal(reason, command)),
+        Err(failure) if failure.exit == Exit::Usage => Err(unchecked(target, target, &failure)),
+        Err(Failure { exit, message, .. }) => {
+            let version = &target.version;
+            let message =
+                format!("cannot compare {version} with the quarantined versions: {message}");
+            Err(Failure::new(exit, message).hint(format!(
+                "nothing was changed; retry, or skip the check: {command} --override"
+            )))
+        }
+    }
 }
 
 /// Warns about breaking changes in `target`. Returns the summary to print once the release is recorded.

@@ -1,5 +1,7 @@
 //! Downloads versions to compare them before a release, and requests previews from the fleet.
 
+mod quarantine;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -22,6 +24,7 @@ use cairn_types::uses::{self, Uses};
 use hyper::{Method, StatusCode};
 use tokio::sync::Mutex;
 
+pub use self::quarantine::brought_back;
 use crate::Client;
 
 /// Maximum envelope size for automatic downloads and previews. The envelope's size is the only size that a
@@ -48,10 +51,14 @@ async fn decode(
     version: &BundleRef,
     work: impl FnOnce() -> Result<Contents, ImageError> + Send + 'static,
 ) -> Result<Contents, Failure> {
-    let contents = tokio::task::spawn_blocking(work).await;
-    contents
-        .map_err(|error| unreadable(version, error))?
-        .map_err(|error| unreadable(version, error))
+    off_thread(work).await?.map_err(|error| unreadable(version, error))
+}
+
+/// Runs a comparison on its own thread, so that the caller's stays free to poll. Fails only if it panics.
+pub async fn off_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Failure> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Failure::internal(error.to_string()))
 }
 
 /// Downloads a series of versions, each without the fragments that it shares with the one before.

@@ -24,7 +24,7 @@ pub struct Form<'a> {
     pub current: &'a Channel,
     /// The snapshot of `current` that the form is bound to.
     pub snapshot: &'a Snapshot,
-    /// Warnings about earlier rollbacks of the target version's content.
+    /// Warnings about the release, such as a rollback of its version on another channel.
     pub warnings: Vec<String>,
     /// The changes in the target version that undo earlier work.
     pub reverts: Vec<String>,
@@ -32,8 +32,8 @@ pub struct Form<'a> {
     pub fields: &'a Fields,
     /// CSRF token.
     pub token: String,
-    /// The target version's quarantine entry, if any.
-    pub quarantined: Option<&'a Quarantined>,
+    /// The reasons why the command refuses the target version without `--override`.
+    pub refusals: Vec<String>,
     /// The target version's publisher and revision.
     pub authorship: Option<Authorship>,
     /// The diff against the live version.
@@ -261,11 +261,18 @@ impl Form<'_> {
                     label class="inline" for="allow-breaking" { " Allow changes that break running games." }
                 }
             }
-            @if let Some(entry) = self.quarantined {
+            (self.override_field("Roll it out anyway."))
+        }
+    }
+
+    /// Renders the checkbox for `--override`, if the command needs it.
+    fn override_field(&self, consent: &str) -> Html {
+        html! {
+            @if !self.refusals.is_empty() {
                 p {
                     input type="checkbox" id="override" name="override" value="yes" required;
                     label class="inline" for="override" {
-                        " This version was rolled back: “" (entry.reason) "”. Roll it out anyway."
+                        @for reason in &self.refusals { " " (reason) "." } " " (consent)
                     }
                 }
             }

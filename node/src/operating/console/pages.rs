@@ -11,7 +11,7 @@ use axum::response::{Html, IntoResponse as _, Response};
 use axum::routing::get;
 use cairn_authoring::plan::checkout::Checkout;
 use cairn_authoring::plan::reverts::{self, Found, New};
-use cairn_authoring::plan::served;
+use cairn_authoring::plan::{outdated, served};
 use cairn_client::compare::{self, Downloads};
 use cairn_client::{Client, channel, escape};
 use cairn_console::actions::Action;
@@ -225,12 +225,14 @@ impl Console {
                 let warnings = release.map(|new| self.warnings(&current, new));
                 let reverts = release.map(|new| self.reverts(&current, new));
                 let authorship = target.map(|version| self.authorship(view, action, version));
-                let (authorship, changes, preview, warnings, reverts) = tokio::join!(
+                let refusals = release.map(|new| self.refusals(&current, new));
+                let (authorship, changes, preview, warnings, reverts, refusals) = tokio::join!(
                     OptionFuture::from(authorship),
                     OptionFuture::from(changes),
                     OptionFuture::from(preview),
                     OptionFuture::from(warnings),
-                    OptionFuture::from(reverts)
+                    OptionFuture::from(reverts),
+                    OptionFuture::from(refusals)
                 );
                 let mut snapshot = Snapshot::of(&current, scope(action));
                 if action == Action::Unkill {
@@ -238,6 +240,9 @@ impl Console {
                         .with_kills(&kill::read(&self.client, Some(&current.channel)).await?);
                 }
                 let entry = current.quarantined.iter().find(|entry| Some(&entry.version) == target);
+                let quarantine =
+                    entry.map(|entry| format!("This version was rolled back: “{}”", entry.reason));
+                let refusals = quarantine.into_iter().chain(refusals.into_iter().flatten());
                 let found = reverts.unwrap_or_default();
                 let rollout = release.and_then(|_| served::rollout_notice(&current));
                 let warnings =
@@ -256,7 +261,7 @@ impl Console {
                     reverts: reverts::lines(&found.reverts),
                     fields: &fields,
                     token: self.session.issue(action, &view.channel, snapshot.clone()),
-                    quarantined: entry,
+                    refusals: refusals.collect(),
                     authorship,
                     changes,
                     preview,
@@ -283,13 +288,29 @@ impl Console {
         change.map(|change| change.authorship.clone()).unwrap_or_default()
     }
 
-    /// Returns warnings about earlier rollbacks of a version's content. The diff reports unknown versions.
+    /// Returns warnings about rollbacks of a version's content on other channels. The diff reports unknown versions.
     async fn warnings(&self, current: &Channel, target: &str) -> Vec<String> {
         let client = self.client.with_timeout(PREVIEW.timeout);
         match channel::find_version(&client, current, target).await {
             Ok(version) => channel::earlier_rollbacks(&client, &current.channel, &version).await,
             Err(_) => Vec::new(),
         }
+    }
+
+    /// Returns the reasons for which `cairn rollout` refuses the content of `target`. A check that fails here gives
+    /// none, because the command repeats it.
+    async fn refusals(&self, current: &Channel, target: &str) -> Vec<String> {
+        let client = self.client.with_timeout(REVERTS_TIMEOUT);
+        let Ok((new, published)) = channel::find_described(&client, &current.channel, target).await
+        else {
+            return Vec::new();
+        };
+        let (downloads, revision) = (Downloads::new(&client, []), published.authorship.revision);
+        let found = [
+            Box::pin(compare::brought_back(&downloads, current, &new)).await,
+            outdated::find(&downloads, current, &new, revision.as_deref()).await,
+        ];
+        found.into_iter().flatten().flatten().collect()
     }
 
     /// Describes the changes in `target` that undo earlier work on the channel.

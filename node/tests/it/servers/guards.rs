@@ -156,8 +156,11 @@ fn a_stale_or_repeated_form_changes_nothing() {
     for form in ["/do/release", "/do/release?version=3.0.0"] {
         console.page(form, "by <strong>publisher</strong>, revision <code>r3.0.0</code>");
     }
-    let release = console.page("/do/release?version=3.0.0", "3.0.0 has the same content as 2.0.0");
-    console.submit(&release, "&version=3.0.0&how=steps&steps=&bake=", "✓ done");
+    let release = console.page("/do/release?version=3.0.0", "name=\"override\"");
+    assert!(release.contains("3.0.0 brings back every change of 2.0.0"), "{release}");
+    console.submit(&release, "&version=3.0.0&how=once", "3.0.0 brings back every change of 2.0.0");
+    let fields = "&version=3.0.0&how=steps&steps=&bake=&override=yes";
+    console.submit(&console.form("release?version=3.0.0"), fields, "✓ done");
     assert_eq!(cli.json("rollout status")["rollout"]["steps"][0], "10%");
 }
 
@@ -211,7 +214,8 @@ fn explicit_channel_and_from_guard_pipeline_commands() {
         prod.ok(&command);
         assert_eq!(fleet.generation(), after, "{action}");
     }
-    prod.run("rollout 3.0.0 --reason again").ok().prints(&["3.0.0 has the same content as 2.0.0"]);
+    let warning = "3.0.0 has the same content as 2.0.0, which was rolled back on hunt/test";
+    prod.run("rollout 3.0.0 --override --reason again").ok().prints(&[warning]);
 }
 
 #[test]

@@ -31,6 +31,7 @@ mod package;
 mod param_kills;
 mod plan;
 mod player;
+mod quarantine;
 mod released;
 mod remote;
 mod reviews;
