@@ -1,6 +1,7 @@
 //! Renders the form of each action: its effect, its scope and the reason field. Pure.
 
 use cairn_client::escape;
+use cairn_control::command::already_rolled_back;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::{Channel, Quarantined};
 use cairn_types::failure::Failure;
@@ -193,6 +194,13 @@ impl Form<'_> {
         match self.action {
             Action::Rollback => html! {
                 (hidden("version"))
+                @if let Some(rollback) = already_rolled_back(self.current) {
+                    p {
+                        input type="hidden" name="rolled-back" value="yes";
+                        input type="checkbox" id="further" name="further" value="yes" required;
+                        label class="inline" for="further" { " " (rollback) ". Roll back further." }
+                    }
+                }
                 @if !self.view.coordinator_up {
                     p {
                         input type="checkbox" id="break-glass" name="break-glass" value="yes" checked;
@@ -283,6 +291,7 @@ impl Form<'_> {
     fn command(&self) -> Option<String> {
         let mut fields = self.fields.clone();
         fields.remove("reverts");
+        fields.remove("rolled-back");
         fields.entry("reason".to_owned()).or_insert_with(|| "TEXT".to_owned());
         if self.action == Action::Kill {
             fields.entry("rule".to_owned()).or_insert_with(|| "RULE".to_owned());

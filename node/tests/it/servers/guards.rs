@@ -1,14 +1,12 @@
 //! Tests that commands and console forms reject stale state, on a controller that serves no channel.
 
-use std::process::Command;
-
 use cairn_harness::blocking::{Cli, Process, until};
 use cairn_harness::http::Request;
 use cairn_harness::slot;
 use tempfile::TempDir;
 
 use super::launch::{Server, agent};
-use crate::{CAIRN, cairn};
+use crate::cairn;
 
 const RULES: &str = r#"
 ruleset "hunt" {
@@ -232,27 +230,22 @@ fn the_history_keeps_the_revision_of_lost_content() {
 }
 
 #[test]
-fn a_rollback_just_after_another_operators_asks_on_a_terminal() {
+fn the_console_goes_past_a_rollback_only_after_a_confirmation() {
     let _slot = slot::take();
     let fleet = Fleet::start("hunt/prod");
     let cli = &fleet.controller.cli;
     for major in 1..=3 {
         cli.ok(&format!("rollout {major}.0.0 --reason next"));
     }
+    let console = Console::start(cli);
+    assert!(!console.form("back").contains("further"));
     cli.env("CAIRN_ACTOR", "ann").ok("rollback --reason crashes");
-    let on_terminal = |answer: &str| {
-        let rollback = format!("{CAIRN} rollback --reason crashes --actor bob --keys keys");
-        let line = format!("echo {answer} | script -qec '{rollback}' /dev/null");
-        let mut shell = Command::new("sh");
-        shell.args(["-c", &line]).current_dir(fleet.home.path());
-        let output = shell.env("CAIRN_ADDR", &fleet.controller.api).output().unwrap();
-        let text = String::from_utf8(output.stdout).unwrap();
-        assert!(
-            text.contains("ann rolled back to 2.0.0") && text.contains("to 1.0.0? [y/N]"),
-            "{text}"
-        );
-        (output.status.code(), cli.json("history")["generations"][0]["version"].clone())
-    };
-    assert_eq!(on_terminal(""), (Some(7), "2.0.0".into()));
-    assert_eq!(on_terminal("y"), (Some(0), "1.0.0".into()));
+    let generation = fleet.generation();
+    let form = console.page("/do/back", "already rolled back to 2.0.0 by ann: crashes");
+    assert!(form.contains("name=\"rolled-back\" value=\"yes\""), "{form}");
+    console.submit(&form, "&version=1.0.0&rolled-back=yes", "confirm that you mean to go further");
+    let quarantined = "&version=3.0.0&rolled-back=yes&further=yes";
+    console.submit(&form, quarantined, "3.0.0 was rolled back by ann");
+    assert_eq!(fleet.generation(), generation);
+    console.submit(&console.form("back"), "&version=1.0.0&rolled-back=yes&further=yes", "✓ done");
 }
