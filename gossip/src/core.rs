@@ -138,6 +138,7 @@ impl Core {
         self.retention.replicated.flush(fx);
         let peers: Vec<_> = self.overlay.membership.open_peers().collect();
         self.statuses.send_pending(&peers, true, fx);
+        self.flood_statuses(fx);
         // The class of the status, which it must not overtake.
         peers.into_iter().for_each(|peer| fx.send(peer, Body::Leave, Class::Bulk));
     }

@@ -415,10 +415,9 @@ impl Replica {
         self.core.is_handed_over(now)
     }
 
-    /// Returns whether a member has told this node that it is draining or leaving. Its status may not say so yet.
-    pub fn is_leaving(&self, node: &NodeId) -> bool {
-        let member = self.core.overlay.membership.others().get(node);
-        member.is_some_and(|member| self.core.sync.anti_entropy.is_withdrawn(&member.peer))
+    /// Returns whether a drain has only just begun, and a peer of the view is not known to be stopping.
+    pub fn may_confirm_soon(&self, now: Time) -> bool {
+        self.core.may_confirm_soon(now)
     }
 
     /// Returns whether this node has learned from a peer which events the fleet has, or has no peers.

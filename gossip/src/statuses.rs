@@ -10,6 +10,7 @@ mod backup;
 mod compare;
 mod details;
 mod dissemination;
+mod flood;
 mod pacing;
 mod table;
 
@@ -74,6 +75,8 @@ pub(crate) struct Statuses {
     comparisons: Budget,
     /// See [`backup`].
     backups: BTreeMap<NodeId, NodeStatus>,
+    /// The table's count of changes at the last [`flood`] to each peer.
+    flooded: BTreeMap<Peer, u64>,
     details: DetailsRelay,
 }
 
@@ -107,6 +110,7 @@ impl Statuses {
             requested: BTreeMap::new(),
             comparisons: Budget::default(),
             backups: BTreeMap::new(),
+            flooded: BTreeMap::new(),
             details: DetailsRelay::default(),
         }
     }

@@ -29,7 +29,24 @@ impl Core {
         for peer in Vec::from_iter(self.overlay.view.up()) {
             self.send_heartbeat(peer, fx);
         }
+        self.flood_statuses(fx);
         fx.arm(HANDOVER_POLL_INTERVAL, Due::Handover);
+    }
+
+    /// Passes a draining node's statuses on to the peers that are stopping too.
+    pub(super) fn flood_statuses(&mut self, fx: &mut Effects<'_>) {
+        let peers = &self.sync.anti_entropy;
+        if peers.handover().is_some() {
+            let open = self.overlay.membership.open_peers();
+            open.filter(|peer| peers.is_withdrawn(peer)).for_each(|to| self.statuses.flood(to, fx));
+        }
+    }
+
+    /// See [`Replica::may_confirm_soon`](crate::Replica::may_confirm_soon).
+    pub(crate) fn may_confirm_soon(&self, now: Time) -> bool {
+        let peers = &self.sync.anti_entropy;
+        peers.handover().is_some_and(|one| now.since(one.started_at) < HANDOVER_ANSWER_WAIT)
+            && self.overlay.view.up().any(|peer| !peers.is_withdrawn(&peer))
     }
 
     /// Stops counting a peer as a replica, also for the publishes that it has confirmed and that wait for more.
@@ -45,12 +62,9 @@ impl Core {
         if !self.retention.replicated.is_complete(&self.events.log) {
             return false;
         }
-        let may_answer = || {
-            now.since(handover.started_at) < HANDOVER_ANSWER_WAIT
-                && self.overlay.view.up().any(|peer| !peers.is_withdrawn(&peer))
-        };
         // Without an answer, earlier confirmations stand, unless a peer that gave them may have left.
         handover.is_confirmed
-            || !may_answer() && (!peers.has_withdrawn() || peers.has_replica(&handover.events))
+            || !self.may_confirm_soon(now)
+                && (!peers.has_withdrawn() || peers.has_replica(&handover.events))
     }
 }

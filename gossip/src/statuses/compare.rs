@@ -22,7 +22,7 @@ const REQUEST_IDS_MAX: usize = 1_024;
 const RANGES_THRESHOLD: usize = 256;
 
 impl Statuses {
-    fn own(&self) -> Option<&NodeStatus> {
+    pub(super) fn own(&self) -> Option<&NodeStatus> {
         Some(&self.own).filter(|own| own.seq > 0)
     }
 

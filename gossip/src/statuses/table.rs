@@ -76,6 +76,10 @@ impl Table {
         self.known.len()
     }
 
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &NodeId> {
+        self.known.keys()
+    }
+
     pub(super) fn get(&self, node: &NodeId) -> Option<&NodeStatus> {
         self.known.get(node)
     }

@@ -1,5 +1,6 @@
 //! A draining node is no replica, and hands its log over to a peer that stays.
 
+use bytes::Bytes;
 use cairn_gossip::{Input, Level, PublishError};
 
 use crate::net::{Net, event, node};
@@ -59,6 +60,36 @@ fn nodes_that_stop_together_wait_for_one_that_stays() {
     }
 }
 
+/// The first nodes leave at once, and with them the aggregator and parts of its tree.
+#[test]
+fn the_last_nodes_of_a_stopping_fleet_learn_that_all_others_leave() {
+    const NODES: u8 = 20;
+    const LEAVING: Bytes = Bytes::from_static(b"leaving");
+    let knows_all = |net: &Net, n: u8| {
+        let status = |other| net.nodes[&n].replica.status(&node(other));
+        (1..=NODES).all(|other| status(other).is_some_and(|status| status.bytes == LEAVING))
+    };
+    for early_count in 0..5 {
+        let mut net = joined(NODES);
+        (1..=NODES).for_each(|n| net.input(n, Input::SetStatus(Bytes::from_static(b"up"))));
+        net.run(5_000);
+        for n in 1..=NODES {
+            net.input(n, Input::Draining);
+            net.input(n, Input::SetStatus(LEAVING));
+            if n <= early_count {
+                stop(&mut net, n);
+            }
+        }
+        for _ in 0..1_000 {
+            net.run(1);
+            if let Some(n) = net.nodes.keys().copied().find(|n| knows_all(&net, *n)) {
+                stop(&mut net, n);
+            }
+        }
+        assert_eq!(Vec::from_iter(net.nodes.keys()), [&0; 0], "{early_count} left early");
+    }
+}
+
 #[test]
 fn a_draining_peer_does_not_count_for_a_replicated_publish() {
     let mut net = joined(3);
@@ -69,8 +100,6 @@ fn a_draining_peer_does_not_count_for_a_replicated_publish() {
     let published = &net.nodes[&1].published;
     assert!(published[&1].is_ok());
     assert!(matches!(published[&2], Err(PublishError::Timeout { confirmed: 1, .. })));
-    assert!(net.nodes[&1].replica.is_leaving(&node(2)));
-    assert!(!net.nodes[&1].replica.is_leaving(&node(3)));
 }
 
 /// A peer of release 0.11 announces its stop only when it leaves.

@@ -429,6 +429,8 @@ impl Control {
 
     /// Returns whether other nodes are known, and all have announced their shutdown. A member that has been down for
     /// longer than a restart is awaited only for events that no peer has.
+    ///
+    /// Only statuses count, because a node can pass them on when it leaves. The last peers would otherwise wait in vain.
     pub fn are_all_peers_leaving(&mut self, core: &Agent, now: Time) -> bool {
         self.fleet.refresh(core.replica());
         let mut members = self.fleet.all().peekable();
@@ -436,7 +438,6 @@ impl Control {
         members.peek().is_some()
             && members.all(|member| {
                 member.is_leaving()
-                    || core.replica().is_leaving(&member.node)
                     || is_replicated
                         && member
                             .down

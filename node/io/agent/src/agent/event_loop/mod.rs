@@ -138,7 +138,8 @@ impl EventLoop {
         let now = self.fx.now();
         let all_others_leave = || self.control.are_all_peers_leaving(&self.core, now);
         let Some(reason) = drain.finish(self.core.replica(), all_others_leave, now) else {
-            if drain.is_announcement_due(now) && !self.io.is_leaving {
+            // Agents that all stop together wait for each other until their statuses say so.
+            if !self.core.replica().may_confirm_soon(now) && !self.io.is_leaving {
                 self.report_leaving();
             }
             return false;

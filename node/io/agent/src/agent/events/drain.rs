@@ -6,10 +6,6 @@ use std::time::Duration;
 use cairn_gossip::{Replica, Time};
 use cairn_types::text::plural;
 
-/// The time after which a drain is announced in the node's status. Agents that all stop together wait for each other
-/// until they know that, and in a large fleet most of them have no link to each other.
-const ANNOUNCEMENT_DELAY: Duration = Duration::from_secs(1);
-
 /// A shutdown in progress. The agent keeps gossiping, but accepts no requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Drain {
@@ -30,10 +26,6 @@ impl Drain {
 
     pub(crate) fn deadline(&self) -> Time {
         self.started_at.plus(self.timeout.unwrap_or_default())
-    }
-
-    pub(crate) fn is_announcement_due(&self, now: Time) -> bool {
-        now.since(self.started_at) >= ANNOUNCEMENT_DELAY
     }
 
     /// Returns the stop reason once the events are handed over, time is up, or all peers are leaving.
