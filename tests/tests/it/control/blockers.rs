@@ -100,13 +100,13 @@ async fn revoked_record_is_a_blocker_until_it_is_superseded() -> Result<()> {
     let mut cluster = Cluster::embedded().await?;
     cluster.add_key("leaked", "operator", "").await?;
     start(&mut cluster, &[]).await?;
-    cluster.cli(0)?.keys("leaked").ok("rollout 1.0.0 --reason test").await?;
+    cluster.cli(0)?.keys("leaked").ok("rollout 1.0.0 --from 2.0.0 --reason test").await?;
 
     cluster.revoke(0, "leaked", "--discard").await?;
     let blocker = cluster.await_blocker("revoked_record").await?;
     ensure!(blocker["channel"] == PROD, "{blocker}");
 
-    cluster.release(PROD, "2.0.0").await?;
+    cluster.cli(0)?.ok("rollout 2.0.0 --from 1.0.0 --reason test").await?;
     cluster.await_unblocked(0).await
 }
 
