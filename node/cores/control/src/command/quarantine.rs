@@ -45,8 +45,8 @@ pub struct RolledBack {
     pub version: BundleRef,
     /// The version that the rollback restored. The changes lead from it to `version`.
     pub restored: BundleRef,
-    /// The versions that were released after the rollback and not abandoned, latest first. If one of them has all the
-    /// changes, someone has overridden the quarantine.
+    /// The versions that went live after the rollback and were not abandoned, latest first. If one of them has all the
+    /// changes, someone has accepted them.
     pub successors: Vec<BundleRef>,
     actor: String,
     reason: String,
@@ -184,13 +184,13 @@ mod tests {
         let cases: [(&str, &[&str]); 12] = [
             ("1 2 3 <2", &["3<2"]),
             ("1 2 3 <1", &["3<1"]),
-            ("1 2 3 <2 <1", &["2<1", "3<2"]),
+            ("1 2 3 <2 <1", &["2<1", "3<2 1"]),
             ("1 ~2 ~3 harmful", &["3<1"]),
             ("1 2 ~<1", &["2<1"]),
             ("1 2 helm1 !2", &["2<1"]),
             ("1 2 3 <1 !2", &["2<1", "3<1"]),
             ("1 2 helm1", &[]),
-            // Only what was released after the rollback, and has stayed, can have overridden it.
+            // Only what went live after the rollback, and has stayed, lifts the quarantine.
             ("1 2 3 <2 4 5", &["3<2 5 4"]),
             ("1 2 <1 3 ~4", &["2<1 4 3"]),
             ("1 2 <1 3 4 <3", &["4<3", "2<1 3"]),
