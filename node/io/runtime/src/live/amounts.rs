@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cairn_bundle::amounts::{Amount, Field, fields, moments, number};
 use cairn_sdk::Evaluator;
-use cairn_sdk::report::Input;
 use cairn_types::preview::{Amounts, MOMENTS_MAX};
 
 use super::evaluate::{Scratch, wall_ms};
-use super::preview::request;
+use super::preview::{inputs_within, request};
 use super::{EvalRequest, Live};
 
 /// Time after which the rest of the sample is skipped. Each input is tried at every moment.
@@ -74,10 +73,8 @@ pub(super) fn compare(
     let mut found = BTreeMap::<(usize, &str), Option<Amount>>::new();
     live.loaded.with_sandbox(live.default_scope(), live.kills(), |old_evaluator| {
         candidate.loaded.with_sandbox(live.default_scope(), live.kills(), |new_evaluator| {
-            let (started, mut on_old, mut on_new) =
-                (Instant::now(), Scratch::default(), Scratch::default());
-            let in_time = sample.iter().take_while(|_| started.elapsed() < BUDGET);
-            for mut request in in_time.filter_map(|bytes| Input::decode(bytes)).map(request) {
+            let (mut on_old, mut on_new) = (Scratch::default(), Scratch::default());
+            for mut request in inputs_within(sample, BUDGET).map(request) {
                 for (index, moment) in [None].into_iter().chain(later.iter().map(Some)).enumerate()
                 {
                     // Timers then follow their schedules, whatever the game says of them now.

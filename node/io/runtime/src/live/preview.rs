@@ -14,6 +14,8 @@ use crate::stage::{Loaded, Staged};
 
 /// Time after which a preview skips the rest of the sample. Typical rules need a few percent of it.
 const BUDGET: Duration = Duration::from_secs(1);
+/// Number of inputs that are replayed whatever the time, because a busy host can spend a budget without running.
+const INPUTS_MIN: usize = 64;
 
 impl Live {
     /// Returns whether a preview has inputs to work on. Fails if sampling is disabled on this node.
@@ -23,7 +25,7 @@ impl Live {
     }
 
     /// Evaluates the sample on this version and on `candidate`. Kill switches are ignored, because the candidate
-    /// is often the fix for a disabled rule. Nothing is counted as traffic. It blocks for up to `BUDGET`.
+    /// is often the fix for a disabled rule. Nothing is counted as traffic. It blocks for about `BUDGET` at most.
     ///
     /// # Errors
     /// If a sandbox cannot be created, or the candidate belongs to another rule set.
@@ -63,11 +65,9 @@ fn shadow(loaded: &Arc<Loaded>) -> Live {
 fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Result<Totals> {
     live.loaded.with_sandbox(live.default_scope(), live.kills(), |live_evaluator| {
         candidate.loaded.with_sandbox(live.default_scope(), live.kills(), |new_evaluator| {
-            let started = Instant::now();
             let (mut on_live, mut on_candidate) = (Scratch::default(), Scratch::default());
             let mut totals = Totals::default();
-            let in_time = sample.iter().take_while(|_| started.elapsed() < BUDGET);
-            for input in in_time.filter_map(|bytes| Input::decode(bytes)) {
+            for input in inputs_within(sample, BUDGET) {
                 let (trigger, request) = (input.trigger.clone(), request(input));
                 // Skip inputs from an earlier version that the live version rejects.
                 let Ok(old) = live.evaluate_one(&request, live_evaluator, &mut on_live) else {
@@ -79,6 +79,13 @@ fn compare(live: &Live, candidate: &Live, sample: &[Arc<[u8]>]) -> cairn_sdk::Re
             totals
         })
     })?
+}
+
+/// Decodes the sample's inputs until `budget` has passed.
+pub(super) fn inputs_within(sample: &[Arc<[u8]>], budget: Duration) -> impl Iterator<Item = Input> {
+    let started = Instant::now();
+    let is_due = move |(index, _): &(usize, _)| *index < INPUTS_MIN || started.elapsed() < budget;
+    sample.iter().enumerate().take_while(is_due).filter_map(|(_, bytes)| Input::decode(bytes))
 }
 
 pub(super) fn request(input: Input) -> EvalRequest {
