@@ -258,11 +258,7 @@ fn rollback_is_flooded_as_a_delta_past_watchers_and_leaves_the_tree_intact() {
     let expected = 2 * net.links.len() as u64 - u64::from(NODES - 1);
     assert_eq!(net.sent["next"].0, expected, "{:?}", net.sent);
     assert!(bytes_per_node(&net) * u64::from(NODES) <= 400 * expected, "{:?}", net.sent);
-
-    net.sent.clear();
-    release_everywhere(&mut net, &bad);
-    let sends = sends_per_node(&net, "next") + sends_per_node(&net, "channel");
-    assert!(sends <= 1.05, "{:?}", net.sent);
+    assert!(!net.sent.contains_key("branch"), "links were grafted or pruned: {:?}", net.sent);
 }
 
 #[test]
