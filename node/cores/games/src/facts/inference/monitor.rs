@@ -577,7 +577,9 @@ impl Monitor {
             let alike = alike(gone);
             let plays_matches =
                 Kind::of(&gone.server.name) == Kind::Match || match_length(&alike).is_some();
-            !is_running(&alike) && (!plays_matches || is_supervised(&alike))
+            // After an earlier scale-in, the last server may only be restarting.
+            let is_restarting = alike.iter().any(|one| one.vacancy(now) < RESTART_MAX);
+            !is_running(&alike) && !is_restarting && (!plays_matches || is_supervised(&alike))
         });
         let warning = (self.signal.as_ref().map(|reason| detailed(Trouble::Signal, reason)))
             .or_else(|| programs(Trouble::Hung, &is_hung))

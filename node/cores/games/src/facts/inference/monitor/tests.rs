@@ -355,6 +355,18 @@ fn a_program_is_lost_only_while_none_of_its_runs_is_left() {
 }
 
 #[test]
+fn the_last_server_after_a_scale_in_has_time_to_restart() {
+    let mut node = Node::with(&["world", "world"]);
+    node.end(0, ServerState::Ended);
+    node.run(100);
+    node.end(1, ServerState::Ended);
+    node.run(30);
+    assert_eq!((node.troubles(), node.has_lost_program()), (vec![Trouble::Gone], false));
+    node.run(1);
+    assert!(node.has_lost_program());
+}
+
+#[test]
 fn matches_that_start_on_demand_are_not_lost() {
     for (name, runs) in [("game", 6), ("match:arena", 1)] {
         let mut node = Node::with(&[]);
