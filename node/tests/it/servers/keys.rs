@@ -397,8 +397,10 @@ fn bridge_releases_repeatedly() {
     for version in versions {
         ok("keys", &["publish", HUNT, "--version", version]);
     }
-    for turn in 0..6 {
-        ok("bridge", &["rollout", versions[turn % 2], "--reason", "asked for"]);
+    ok("bridge", &["rollout", versions[0], "--reason", "asked for"]);
+    for turn in 1..6 {
+        let (version, live) = (versions[turn % 2], versions[(turn + 1) % 2]);
+        ok("bridge", &["rollout", version, "--from", live, "--reason", "asked for"]);
     }
     let history = agent.request("GET /v1/channels/hunt/prod/history").json();
     let generations = history["generations"].as_array().unwrap();
