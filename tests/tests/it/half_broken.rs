@@ -20,7 +20,7 @@ async fn await_findings(cluster: &Cluster, parts: &[&str]) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs libfaketime"]
-async fn a_wrong_clock_is_a_warning_about_that_host_until_it_is_repaired() -> Result<()> {
+async fn a_wrong_clock_is_a_problem_of_that_host_until_it_is_repaired() -> Result<()> {
     let _slot = slot::take();
     let script = std::env::var_os("CAIRN_FAKETIME")
         .context("CAIRN_FAKETIME is not set: `cargo xtask tools` prints its value")?;
