@@ -15,7 +15,7 @@ use crate::checks::success::SLACK;
 use crate::fleet::Fleet;
 use crate::host::Host;
 use crate::load::Load;
-use crate::operator::words;
+use crate::record::words;
 use crate::scenario::Action;
 use crate::testbed::Testbed;
 use crate::violation::Finding;

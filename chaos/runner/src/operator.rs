@@ -1,7 +1,7 @@
 //! The operator, who runs one command after another and records what each says.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::checks::success::{Decision, SLACK};
 use crate::fault::Fault;
 use crate::fleet::Fleet;
 use crate::game::{Version, rules};
-use crate::record::{Command, Intent, Mistake};
+use crate::record::{Command, Intent, Mistake, words};
 use crate::scenario::{Action, Author, StagedOptions};
 use crate::testbed::KEYS;
 use crate::unit::Unit;
@@ -517,10 +517,4 @@ pub(crate) async fn roll_out(cli: &Cli, arguments: &str) -> Result<Output> {
             _ => bail!("{output}"),
         }
     }
-}
-
-/// Splits text into words, such as the names of nodes.
-pub(crate) fn words(text: &str) -> BTreeSet<String> {
-    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-    words.filter(|word| !word.is_empty()).map(str::to_owned).collect()
 }

@@ -226,7 +226,7 @@ fn a_rollback_fails_exactly_while_it_knows_a_game_that_keeps_the_version() {
     ] {
         let record = record.command(Intent::Back { from: 1, break_glass: false }, exit, |one| {
             (one.named, one.output) = (Some(0), output.to_owned());
-            one.exceptions = crate::operator::words(output);
+            one.exceptions = crate::record::words(output);
         });
         assert_eq!(codes(|all| success::check(&record, s(200), all)), expected, "{record}");
     }
