@@ -1,8 +1,8 @@
-//! Pre-release checks: prints warnings, and rejects a version that breaks running games or was rolled back.
+//! Pre-release checks: prints warnings, and rejects a version that breaks running games or undoes earlier work.
 
 use std::time::Duration;
 
-use cairn_authoring::plan::served;
+use cairn_authoring::plan::{outdated, served};
 use cairn_authoring::version::Version;
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
@@ -10,7 +10,7 @@ use cairn_client::compare::{self, Downloads};
 use cairn_control::admission::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::uses::{Assessment, Strictness};
-use cairn_control::command::{line, lockout, quarantine};
+use cairn_control::command::{Release, line, lockout, quarantine};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
 use cairn_types::channels::Channel;
@@ -88,6 +88,34 @@ pub(super) fn check_key_list(
         Failure::usage(reason)
             .hint(format!("nothing was changed; run `cairn keys send {}` first", dir.display()))
     })
+}
+
+/// Refuses a version that would undo a rollback or a release. One `--override` lifts both refusals, so both are named.
+///
+/// # Errors
+/// As [`check_quarantine`], and exit code 7 for an outdated checkout.
+pub(super) async fn check_content(
+    downloads: &Downloads<'_>,
+    current: &Channel,
+    request: &Release<'_>,
+    revision: Option<&str>,
+) -> Result<(), Failure> {
+    if request.overrides {
+        return Ok(());
+    }
+    let (target, command) = (&request.target, request.command(current));
+    let quarantine = check_quarantine(downloads, current, target, false, &command).await;
+    match (quarantine, outdated::find(downloads, current, target, revision).await) {
+        (Err(refusal), Ok(Some(undone))) => {
+            Err(Failure { message: format!("{}; {undone}", refusal.message), ..refusal })
+        }
+        (Err(failure), _) | (_, Err(failure)) => Err(failure),
+        (Ok(()), Ok(Some(undone))) => Err(Failure::new(Exit::Conflict, undone).hint(format!(
+            "nothing was changed; merge that commit, and publish again; {}",
+            request.override_hint(current)
+        ))),
+        (Ok(()), Ok(None)) => Ok(()),
+    }
 }
 
 /// Refuses a version that brings back every change of a quarantined one. The refusal repeats `command`.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_authoring::plan::checkout::Checkout;
 use cairn_authoring::plan::reverts::{self, New};
-use cairn_authoring::plan::{self, outdated, served};
+use cairn_authoring::plan::{self, served};
 use cairn_authoring::version::Version as Compiled;
 use cairn_cli::flags::{ChannelArgs, ChannelSource, NodeArgs, RecordArgs, actor, non_empty};
 use cairn_cli::output::{self, Format};
@@ -269,23 +269,7 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
     if args.plan {
         show_plan(&operation, &target, planned.as_ref(), format).await?;
     }
-    preflight::check_quarantine(
-        &downloads,
-        &checked,
-        &target,
-        args.overrides,
-        &request.command(&checked),
-    )
-    .await?;
-    if !args.overrides
-        && let Some(undone) =
-            outdated::find(&downloads, &checked, &target, revision.as_deref()).await?
-    {
-        return Err(Failure::new(Exit::Conflict, undone).hint(format!(
-            "nothing was changed; merge that commit, and publish again; {}",
-            request.override_hint(&checked)
-        )));
-    }
+    Box::pin(preflight::check_content(&downloads, &checked, &request, revision.as_deref())).await?;
     // The comparison delays the release only if it can refuse it.
     let summary = if is_guarded || args.plan { check().await? } else { None };
     let has_baseline = breaking::baseline(&checked, &target, is_staged).is_some();

@@ -266,6 +266,23 @@ fn an_outdated_checkout_or_an_old_job_undoes_no_release() {
     bob.git.ok("revert --no-edit HEAD");
     bob.publish("1.1.4").ok("");
 
+    // Only the second of two hotfixes is copied, and the version also has a change that was rolled back.
+    bob.git.ok("switch -c two-fixes");
+    bob.commit("= 3", "= 7");
+    bob.publish("1.1.5").ok("");
+    bob.commit("0 20", "0 23");
+    bob.publish("1.1.6").ok("");
+    bob.commit("Welcome", "Wrong");
+    bob.publish("1.1.7").ok("");
+    bob.cli.ok("rollback --reason typo");
+    bob.git.ok("switch -c one-fix main");
+    edit(&bob.rules, ".", &[("0 20", "0 23")]);
+    bob.commit("Welcome", "Wrong");
+    let both = ["brings back every change of 1.1.7", "would undo 1.1.5 by bob"];
+    bob.publish("1.1.8").fails(2, "", &both);
+    bob.git.ok("switch main");
+    bob.cli.ok("rollback --from 1.1.6 --to 1.1.4 --reason done");
+
     // A canary's change is protected, unless its rollout is paused.
     bob.commit("= 3", "= 9");
     bob.publish("2.0.0").ok("--steps 50%,100% --bake 1h");

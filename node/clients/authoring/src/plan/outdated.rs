@@ -59,6 +59,7 @@ async fn search(
     // The change may be in a table or a file, whatever the size of the versions.
     let whole = Downloads::new(downloads.client, []);
     let downloads = if downloads.rules_only { &whole } else { downloads };
+    let mut merged: Option<&str> = None;
     for [release, before] in releases.array_windows() {
         // The oldest step that names a version has released it.
         let Some(step) = generations.iter().rfind(|step| step.digest == release.digest) else {
@@ -70,6 +71,10 @@ async fn search(
             Some(false) => break,
             None => continue,
         }
+        // Releases of another branch had reached the merged one, so reverting them is deliberate.
+        if merged.is_some_and(|later| Checkout::Revision(later).lacks(commit) != Some(false)) {
+            break;
+        }
         let versions = [
             downloads.get(before).await?,
             downloads.get(release).await?,
@@ -78,7 +83,7 @@ async fn search(
         ];
         let at_ms = super::instant(None)?;
         match off_thread(move || Verdict::of(&versions, at_ms)).await? {
-            Verdict::Merged => break,
+            Verdict::Merged => merged = Some(commit),
             Verdict::Reverted(edits) if edits.is_empty() => {}
             Verdict::Reverted(edits) => {
                 let text = format!(
@@ -107,7 +112,7 @@ fn releases(current: &Channel) -> Vec<&BundleRef> {
 
 /// The fate of a release's changes in a version that lacks its commit.
 enum Verdict {
-    /// It has them all, as after a squash merge, which also brought the earlier releases.
+    /// It has them all, as after a squash merge. A cherry-pick may have left out earlier releases of that branch.
     Merged,
     /// It returns these to their earlier values, although the live version has them.
     Reverted(Vec<String>),

@@ -13,7 +13,7 @@ use cairn_types::failure::Failure;
 
 use super::{Downloads, off_thread};
 
-/// Returns the reason to refuse `target`, if it brings back every change of a quarantined version. Sends no request
+/// Returns the reasons to refuse `target`, if it brings back every change of a quarantined version. Sends no request
 /// unless it [`quarantine::needs_comparison`]. A version that the agent no longer stores is skipped.
 ///
 /// # Errors
@@ -32,12 +32,11 @@ pub async fn brought_back(
     let path = format!("/v1/channels/{}/history", current.channel);
     let history: History = downloads.client.read(&path).await?;
     let new = Arc::new(downloads.get(target).await?);
+    let mut reasons = Vec::new();
     for entry in quarantine::rolled_back(current, &history.generations) {
-        if let Some(reason) = Box::pin(compare(downloads, &entry, (target, &new))).await? {
-            return Ok(Some(reason));
-        }
+        reasons.extend(Box::pin(compare(downloads, &entry, (target, &new))).await?);
     }
-    Ok(None)
+    Ok((!reasons.is_empty()).then(|| reasons.join("; ")))
 }
 
 async fn compare(
