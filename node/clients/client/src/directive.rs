@@ -80,7 +80,7 @@ impl Prepared {
 /// unreachable, it reports that instead of the timeout, and suggests a break-glass rollback.
 pub async fn explain_failure(client: &Client, failure: Failure) -> Failure {
     const HINT: &str = "live versions keep serving; a break-glass rollback works without the \
-                        coordinator: `cairn rollback --break-glass --reason TEXT`";
+                        coordinator: `cairn rollback --channel CHANNEL --break-glass --reason TEXT`";
     match failure.exit {
         Exit::Unreachable => Failure { hint: failure.hint.or(Some(HINT.to_owned())), ..failure },
         Exit::Timeout => match coordinator_error(client).await {

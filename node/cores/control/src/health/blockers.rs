@@ -13,7 +13,8 @@ use crate::fleet::election::Election;
 use crate::host::Certificate;
 use crate::rollout::Rollouts;
 
-const BREAK_GLASS: &str = "`cairn rollback --break-glass --reason TEXT` still works";
+const BREAK_GLASS: &str =
+    "`cairn rollback --channel CHANNEL --break-glass --reason TEXT` still works";
 
 fn blocker(kind: BlockerKind, cause: String, fix: impl Into<String>) -> Blocker {
     Blocker { kind, channel: None, cause, fix: fix.into(), version: None }
