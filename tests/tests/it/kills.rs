@@ -54,7 +54,8 @@ async fn rejoining_agent_applies_kill_switches_before_new_version() -> Result<()
         let kill = ["kill", &rule, "--unchecked", "--reason", "bad", "-o", "json"];
         let report: Value = serde_json::from_str(&fleet.cli(0)?.ok(&kill).await?)?;
         ensure!(report["confirmed"] == 2 && report["off"] == true, "{report}");
-        let rollout = ["rollout", &version, "--reason", "next"];
+        let live = format!("1.0.{}", 1 - number);
+        let rollout = ["rollout", &version, "--from", &live, "--reason", "next"];
         fleet.cli(0)?.ok(&rollout).await?;
 
         let log = fleet.agents[2].log();
