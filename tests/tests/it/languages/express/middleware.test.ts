@@ -31,7 +31,7 @@ async function observed(context: TestContext) {
   const totals: Record<string, number> = {};
   const buckets: number[] = [];
   const agent = http.createServer().on("upgrade", (_, socket: net.Socket) => {
-    const about = JSON.stringify({ channel: "a/b", version: "1", params: [], off: [] });
+    const about = JSON.stringify({ channel: "a/b", version: "1", digest: "d", params: [], off: [] });
     socket.unref().write("HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: cairn/1\r\n\r\n");
     socket.write(Buffer.concat([new Uint8Array(Uint32Array.of(about.length, 16).buffer), Buffer.from(about)]));
     let inbox = Buffer.alloc(0);
