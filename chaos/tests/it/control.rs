@@ -9,6 +9,8 @@ use cairn_chaos::sim::control::{
 
 /// Three quarters of them have etcd.
 const SEEDS: u64 = 80;
+/// The first of them, which CI runs.
+const CI_SEEDS: u64 = 24;
 /// The first seed with an embedded controller.
 const EMBEDDED_SEED: u64 = 3;
 /// Number of seeds within which each seeded defect must be detected.
@@ -57,6 +59,16 @@ const EXPECTED: &[(&str, &[&str])] = &[
     ("", &["out of scope exit 2", "concurrent kills merged", "write-back"]),
 ];
 
+/// Like [`EXPECTED`], for the first [`CI_SEEDS`].
+const FREQUENT: &[(&str, &[&str])] = &[
+    ("fault", &["Crash", "Partition", "EtcdUnreachable", "Revoke", "LoseDisks", "ForeignAgent"]),
+    ("controller", &["Advance", "Complete", "RollBack", "Confirm"]),
+    ("rollout", &["exit 0", "exit 4", "refused", "--from exit 0", "awaits a canary"]),
+    ("rollback", &["exit 0", "refused", "--to refused", "--break-glass exit 0"]),
+    ("", &["repeated rollback", "apply exit 0", "withdraw exit 0", "embedded run"]),
+    ("kill", &["exit 0", "expired", "continues a longer one"]),
+];
+
 /// Like [`EXPECTED`], for the seeds with an embedded controller.
 const EXPECTED_EMBEDDED: &[(&str, &[&str])] = &[
     ("fault", &["CrashLeader", "RestartController", "SwitchOffController", "Partition"]),
@@ -94,6 +106,12 @@ fn a_few_seeds_have_no_violations() {
 
 #[test]
 #[ignore = "slow: a sweep of seeds"]
+fn seeds_have_no_violations_and_cover_the_frequent_outcomes() {
+    assert_covered(&sweep(0..CI_SEEDS, &Config::default()), FREQUENT);
+}
+
+#[test]
+#[ignore = "long: more seeds"]
 fn seeds_have_no_violations_and_cover_every_fault_and_outcome() {
     let (mut etcd, mut embedded) = (Coverage::default(), Coverage::default());
     for seed in 0..SEEDS {
@@ -210,7 +228,14 @@ fn the_same_seed_gives_the_same_trace() {
 #[test]
 #[ignore = "slow: a search for each defect"]
 fn every_seeded_defect_is_detected() {
-    BUGS.iter().for_each(assert_detected);
+    BUGS.iter().filter(|defect| defect.bug != Bug::BelieveVerdicts).for_each(assert_detected);
+}
+
+/// About one seed in a hundred shows it. In CI, a script in `sim::control::script` detects it.
+#[test]
+#[ignore = "long: a search among hundreds of seeds"]
+fn believed_verdicts_are_detected() {
+    BUGS.iter().filter(|defect| defect.bug == Bug::BelieveVerdicts).for_each(assert_detected);
 }
 
 /// The searches above use etcd. This shows that the checkers also see an embedded controller's state.

@@ -121,7 +121,7 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::UnkillSupersedesAll,
         "unkill-supersedes-all",
         "C1",
-        13,
+        15,
         "an unkill ends kills that it never saw",
     ),
     defect(
@@ -150,14 +150,14 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::CanaryNotReplaced,
         "canary-not-replaced",
         "C3",
-        0,
+        1,
         "the leader never replaces a lost canary",
     ),
     defect(
         Bug::BakeWithoutCanary,
         "bake-without-canary",
         "C4",
-        0,
+        1,
         "a step bakes while no canary serves",
     ),
     defect(
@@ -258,7 +258,7 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::RevokedKeyCountsAsUsable,
         "revoked-key-counts-as-usable",
         "C8",
-        0,
+        1,
         "a revoked controller.key is reported as usable",
     ),
     defect(
@@ -279,7 +279,7 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::SilencePasses,
         "silence-passes",
         "C9",
-        10,
+        12,
         "a step passes without a health report from its canaries",
     ),
     defect(Bug::CrashesIgnored, "crashes-ignored", "C9", 7, "a game's crash does not count"),
@@ -294,7 +294,7 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::BakeNotRestarted,
         "bake-not-restarted",
         "C9",
-        10,
+        13,
         "the bake time continues after a crash",
     ),
     defect(
@@ -374,7 +374,7 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::ReleasePassesFreeze,
         "release-passes-freeze",
         "C10",
-        4,
+        6,
         "a release bypasses a freeze",
     ),
     defect(
@@ -402,14 +402,14 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::BelieveVerdicts,
         "believe-verdicts",
         "C9",
-        142,
+        162,
         "a host that returns from isolation is believed that the others are down",
     ),
     defect(
         Bug::LeadWithoutDisk,
         "lead-without-disk",
         "C3",
-        0,
+        1,
         "a leader whose disk hangs keeps leading",
     ),
 ];

@@ -168,6 +168,7 @@ impl Cluster {
         if cluster.rng.percent(50) {
             cluster.helm = Some(Release::draw(&mut cluster.rng));
         }
+        cluster.workload.has_strict_versions = focus.is_some() || seed % 4 != 1;
         focus.into_iter().for_each(|bug| cluster.focus_on(bug));
         if focus.is_none() && seed >= INCIDENT_SEED_MIN && seed % 4 == 2 {
             cluster.helm = Some(Release::with_incidents(&mut cluster.rng));

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::cluster::Cluster;
 use super::faults::Fault;
 use super::helm::Release;
+use super::versions::Flaw;
 use super::{Bug, Config, Report, SeededDefect, run, run_to};
 use crate::invariant::{self, Violation};
 
@@ -86,7 +87,9 @@ impl Cluster {
             Bug::UnkillSupersedesAll | Bug::DurableWhenRefused | Bug::KillsNotRestored => {
                 workload.kills_percent = 90
             }
-            Bug::BridgeWritesFormat3 => workload.bridges_percent = 80,
+            Bug::BridgeWritesFormat3 => {
+                (workload.bridges_percent, workload.has_strict_versions) = (80, false);
+            }
             Bug::WaitForever | Bug::CanaryNotReplaced | Bug::PassWithoutTraffic => {
                 (workload.interference_percent, workload.bridges_percent) = (0, 0);
             }
@@ -115,6 +118,7 @@ impl Cluster {
             }
             Bug::FreezeKeepsCanary => {
                 (workload.follow_ups_percent, workload.unfreezes_percent) = (100, 3);
+                workload.flaw = Some(Flaw::FailsGate);
                 (workload.interference_percent, workload.bridges_percent) = (0, 0);
             }
             Bug::MembersForgotten => self.controllers_percent = 0,

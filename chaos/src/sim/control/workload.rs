@@ -42,8 +42,12 @@ pub(super) struct Workload {
     pub(super) has_retries: bool,
     /// Percent of commands that a colleague's related one follows.
     pub(super) follow_ups_percent: u64,
-    /// Percent of the commands on a frozen channel that unfreeze it.
+    /// Percent of the commands during a frozen rollout that unfreeze its channel.
     pub(super) unfreezes_percent: u64,
+    /// The flaw of every version that is released, instead of a random one.
+    pub(super) flaw: Option<Flaw>,
+    /// Whether new versions are strict. Beside older agents they are not, and only then does a bridge write format 3.
+    pub(super) has_strict_versions: bool,
     /// No commands start before this time.
     paused_until: Time,
     /// The last `cairn rollout` of each channel, to run it again.
@@ -60,6 +64,8 @@ impl Workload {
             has_retries: false,
             follow_ups_percent: 0,
             unfreezes_percent: 60,
+            flaw: None,
+            has_strict_versions: true,
             has_metric_gates: true,
             paused_until: Time::ZERO,
             last: BTreeMap::new(),
@@ -180,7 +186,9 @@ impl Cluster {
             let channel = if self.rng.percent(80) { KILL_CHANNEL } else { channel };
             return Some(Request { holder: operator, channel, intent: self.kill(slot, channel)? });
         }
-        if current.freeze && self.rng.percent(self.workload.unfreezes_percent) {
+        let unfreezes =
+            if current.rollout.is_some() { self.workload.unfreezes_percent } else { 60 };
+        if current.freeze && self.rng.percent(unfreezes) {
             return by(operator, Intent::Freeze(false));
         }
         if let Some(rollout) = &current.rollout {
@@ -283,7 +291,7 @@ impl Cluster {
     /// Builds a version that may fail staging or a health gate.
     pub(super) fn build_any(&mut self, channel: &str) -> BundleRef {
         let flaw = self.pick(&FLAWS).filter(|_| self.rng.percent(40));
-        self.build(channel, flaw)
+        self.build(channel, self.workload.flaw.or(flaw))
     }
 
     fn build(&mut self, channel: &str, flaw: Option<Flaw>) -> BundleRef {

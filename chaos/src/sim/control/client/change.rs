@@ -37,6 +37,7 @@ impl Cluster {
     ) -> Next {
         let mut node = self.node(slot).ok_or_else(|| Failure::internal("no agent"))?;
         let (status, mut view) = (node.status(), node.channel(request.channel)?);
+        view.new_is_strict &= self.workload.has_strict_versions;
         if self.has(Bug::AbandonedStayOnLine) {
             view.line = view.versions.iter().skip(1).cloned().collect();
         }
