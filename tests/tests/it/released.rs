@@ -229,9 +229,10 @@ impl Fixture {
         let publish = self.fleet.cli(0)?.arg("publish").arg(sample::folder("rules"));
         publish.exits(exit::CONFLICT, "--version 1.1.0").await?;
         publish.ok("--version 2.0.0").await?;
-        for (command, version) in [("rollout", "2.0.0"), ("rollout", "1.3.0")] {
-            self.deploy(&[command, version], version).await?;
-        }
+        self.deploy(&["rollout", "2.0.0"], "2.0.0").await?;
+        // It has the change of a version that the sample rolled back.
+        self.fleet.cli(0)?.exits(exit::USAGE, "rollout 1.3.0 --reason test").await?;
+        self.deploy(&["rollout", "1.3.0", "--override"], "1.3.0").await?;
         self.deploy(&["rollback", "--to", "1.0.0"], "1.0.0").await
     }
 
