@@ -10,9 +10,17 @@ fn config() -> Config {
     Config { has_games: true, ..Config::default() }
 }
 
+/// Each scenario has a seed on hosts, and the next one in pods. This takes them in turn.
 #[test]
 #[ignore = "slow: a sweep of seeds"]
 fn every_scenario_has_the_right_ending() {
+    let indexes = (0..MATCH_SCENARIOS_COUNT / 2).map(|scenario| scenario * 2 + scenario % 2);
+    sweep(indexes.map(|index| MATCH_SEEDS.start + index), &config());
+}
+
+#[test]
+#[ignore = "long: both variants of each scenario"]
+fn every_scenario_has_the_right_ending_on_hosts_and_in_pods() {
     sweep(MATCH_SEEDS.take(MATCH_SCENARIOS_COUNT as usize), &config());
 }
 

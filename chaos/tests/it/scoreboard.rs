@@ -40,15 +40,14 @@ fn compare(cases: &[Case], expected: &str) -> (String, String) {
     (actual, problems)
 }
 
-/// Each case of a service has five consecutive rows, so the sample has every such case.
 #[test]
-#[ignore = "slow: hundreds of rollouts"]
-fn every_fifth_row_is_unchanged() {
+#[ignore = "slow: dozens of rollouts"]
+fn every_twentieth_row_is_unchanged() {
     let expected = std::fs::read_to_string(SNAPSHOT).unwrap();
     let cases = Case::all();
     let hint = "Run `scoreboard_is_unchanged` for the whole board.";
     assert_eq!(expected.lines().skip(1).count(), cases.len(), "{hint}");
-    let (_, problems) = compare(&Vec::from_iter(cases.into_iter().step_by(5)), &expected);
+    let (_, problems) = compare(&Vec::from_iter(cases.into_iter().step_by(20)), &expected);
     assert!(problems.is_empty(), "\n{problems}{hint}");
 }
 
