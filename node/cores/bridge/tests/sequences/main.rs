@@ -212,10 +212,15 @@ fn every_sequence_of_three_steps_has_the_properties() {
 }
 
 #[test]
-#[ignore = "slow: four hundred thousand sequences"]
+#[ignore = "slow: thirty thousand sequences"]
+fn every_sequence_of_three_steps_after_two_upgrades_has_the_properties() {
+    check_all(&[Upgrade(Good); 2], &STEPS, 3, 30_000, [10, 3]);
+}
+
+#[test]
+#[ignore = "long: four hundred thousand sequences"]
 fn every_sequence_of_four_steps_has_the_properties() {
     check_all(&[], &STEPS, 4, 400_000, [50, 3]);
-    check_all(&[Upgrade(Good); 2], &STEPS, 3, 30_000, [10, 3]);
 }
 
 #[test]
