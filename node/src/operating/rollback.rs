@@ -5,6 +5,7 @@ use cairn_authoring::version::Version;
 use cairn_cli::flags::{ChannelArgs, NodeArgs, RecordArgs};
 use cairn_cli::output::{self, Format};
 use cairn_client::channel;
+use cairn_client::compare::Downloads;
 use cairn_client::signer::Signer;
 use cairn_control::command::guard::{self, Snapshot};
 use cairn_control::command::missed_games::Demand;
@@ -16,9 +17,10 @@ use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::overrides::RunningOverride;
 use cairn_types::status::Status;
-use cairn_types::text::sanitize;
+use cairn_types::text::{sanitize, shell_command};
 
 use super::operation::{Operation, Retry, author, warn_without_leader};
+use super::preflight;
 use super::step_args::StepArgs;
 use super::typed::Typed;
 
@@ -118,6 +120,10 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
     }
     let kind = Change::to(target.clone(), ROLLBACK).kind(current);
     if current.digest.is_some() && kind == Kind::Release {
+        let named = ["rollback", "--channel", &current.channel, "--to", version].map(str::to_owned);
+        let command = sanitize(&shell_command(&[&named[..], flags].concat())).into_owned();
+        let (downloads, is_exempt) = (Downloads::new(client, []), overrides || break_glass);
+        preflight::check_quarantine(&downloads, current, &target, is_exempt, &command).await?;
         output::note(&format!(
             "warning: {version} is not an earlier version of {}, so this is a move forward",
             current.channel

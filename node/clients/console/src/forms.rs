@@ -269,18 +269,18 @@ impl Form<'_> {
                     label class="inline" for="allow-breaking" { " Allow changes that break running games." }
                 }
             }
-            (self.override_field("Roll it out anyway."))
+            (self.override_field())
         }
     }
 
     /// Renders the checkbox for `--override`, if the command needs it.
-    fn override_field(&self, consent: &str) -> Html {
+    fn override_field(&self) -> Html {
         html! {
             @if !self.refusals.is_empty() {
                 p {
                     input type="checkbox" id="override" name="override" value="yes" required;
                     label class="inline" for="override" {
-                        @for reason in &self.refusals { " " (reason) "." } " " (consent)
+                        @for reason in &self.refusals { " " (reason) "." } " Roll it out anyway."
                     }
                 }
             }

@@ -21,6 +21,7 @@ use cairn_console::page::subpage;
 use cairn_console::poller::{CachedView, ChannelQuery, Poller};
 use cairn_console::site::{self, Site, error_page, security_headers};
 use cairn_console::view::View;
+use cairn_control::command;
 use cairn_control::command::guard::Snapshot;
 use cairn_types::channels::Channel;
 use cairn_types::clock::wall_ms;
@@ -201,9 +202,8 @@ impl Console {
         let cached: Arc<CachedView> = self.site.poller.poll(name.as_deref(), true).await?;
         let view = &cached.view;
         let current = channel::read(&self.client, &view.channel).await?;
-        let baseline = current.rollout.as_ref().map(|rollout| &rollout.from);
-        if let (Action::Rollback, Some(before)) = (action, current.previous().or(baseline)) {
-            fields.entry("version".to_owned()).or_insert_with(|| before.version.clone());
+        if let (Action::Rollback, Ok(before)) = (action, command::previous(&current)) {
+            fields.entry("version".to_owned()).or_insert(before.version);
         }
         let target =
             fields.get("version").filter(|_| matches!(action, Action::Rollback | Action::Release));

@@ -50,6 +50,7 @@ fn a_rolled_back_change_returns_only_on_purpose() {
     assert!(!home.path().join("charts").exists());
     staging.fails(2, "rollout 1.2.0 --plan", &[reason]);
     staging.fails(2, "rollout 1.2.0 --steps 50%,100% --reason job", &[reason]);
+    staging.fails(2, "rollback --to 1.2.0 --reason job", &[reason, "--reason job --override"]);
     let refusal = release("1.2.0").exits(2).prints(&[reason]).text();
     assert_eq!(staging.json("rollout status")["version"], "1.0.0");
     cli.ok(&package["cairn ".len()..]);
@@ -60,6 +61,7 @@ fn a_rolled_back_change_returns_only_on_purpose() {
     staging.ok("chart package 1.3.0");
     release("1.3.0").ok();
     release("1.2.0").exits(2).prints(&[reason]);
+    release("1.1.0").exits(2).prints(&["was rolled back", "would undo the release of 1.3.0"]);
 
     let (_, command) = refusal.trim_end().rsplit_once("run: cairn ").expect(&refusal);
     cli.ok(&command.replace("--from 1.0.0", "--from 1.3.0"));

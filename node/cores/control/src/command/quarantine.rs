@@ -6,14 +6,15 @@
 //! A quarantine applies to one channel, because another has other hosts and games. There it is only a warning.
 
 use cairn_gossip::BundleRef;
-use cairn_gossip::directive::{Kind, Target};
+use cairn_gossip::directive::Target;
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Quarantined, Step};
 use cairn_types::failure::Failure;
 use cairn_types::text::sanitize;
 use cairn_types::versions::Version;
 
-use super::{ROLLBACK, line};
+use super::line;
+use super::release::goes_back;
 
 /// Maximum number of changes that a refusal names.
 const NAMED_MAX: usize = 3;
@@ -34,8 +35,7 @@ fn is_quarantined(current: &Channel, version: &BundleRef) -> bool {
 pub fn rollback_of<'a>(entry: &Quarantined, history: &'a [Step]) -> Option<&'a Step> {
     let released = history.iter().position(|step| step.digest == entry.digest);
     history[..released.unwrap_or(history.len())].iter().rfind(|step| {
-        (step.writer == ROLLBACK || step.kind.is_some_and(Kind::is_rollback))
-            && (released.is_some() || step.reason.starts_with(&entry.reason))
+        goes_back(step) && (released.is_some() || step.reason.starts_with(&entry.reason))
     })
 }
 
@@ -139,7 +139,7 @@ mod tests {
     use cairn_gossip::rollout::RolloutAction;
 
     use super::super::fixture::{History, version};
-    use super::super::{BRIDGE, Change, ROLLOUT};
+    use super::super::{BRIDGE, Change, ROLLBACK, ROLLOUT};
     use super::*;
 
     /// Returns a channel and its history after changes such as `3` (a release), `~3` (a canary), `<2` (a rollback),

@@ -112,7 +112,11 @@ impl Release<'_> {
         let rollback = quarantine::rollback_of(entry, steps);
         let undone = rollback
             .map(|step| format!("it would undo a rollback by {}; ", sanitize(step.author())));
-        let message = format!("{} was rolled back: {}", entry.version, sanitize(&entry.reason));
+        let mut message = format!("{} was rolled back: {}", entry.version, sanitize(&entry.reason));
+        // The hint's `--from` lifts that refusal too, so this is the only chance to state it.
+        if let Err(later) = self.check_return(current) {
+            message = format!("{message}; {}", later.message);
+        }
         Err(Failure::usage(message).hint(undone.unwrap_or_default() + &self.override_hint(current)))
     }
 
@@ -149,7 +153,7 @@ impl Release<'_> {
 }
 
 /// Returns whether a change is a rollback, or a `rollback --to` a version outside the line.
-fn goes_back(step: &Step) -> bool {
+pub(super) fn goes_back(step: &Step) -> bool {
     step.writer == ROLLBACK || step.kind.is_some_and(Kind::is_rollback)
 }
 
