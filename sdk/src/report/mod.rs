@@ -369,6 +369,11 @@ mod tests {
     }
 
     #[test]
+    fn request_and_stall_codes_are_stable() {
+        assert_eq!([Count::REQUESTS, Count::STALLED], [11, 13]);
+    }
+
+    #[test]
     fn format_matches_golden_file_and_later_additions_are_skipped() {
         let digest = Digest([9; 32]);
         let report = Report {

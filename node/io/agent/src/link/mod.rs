@@ -577,6 +577,8 @@ impl LinkQueue {
 impl Links {
     /// Briefly flushes the send queues, then closes every link. With `awaits_dials`, there is time to connect first.
     pub async fn finish(mut self, awaits_dials: bool) {
+        // A peer that checks the port after the `Leave` must find it closed, or it takes this host for a silent one.
+        self.accept_task.iter().for_each(JoinHandle::abort);
         let drained = async {
             while self.queued_bytes() > 0 {
                 tokio::time::sleep(Duration::from_millis(1)).await;
