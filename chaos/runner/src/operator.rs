@@ -309,7 +309,11 @@ impl<'a> Operator<'a> {
                 Mistake::OldJob(version) => format!("rollout {version}"),
                 Mistake::SameChange(version) => {
                     let shell = Shell { host, keys: KEYS, retry: false };
-                    self.publish_as(shell, version, &copy_number(version)).await?;
+                    let published = self.publish_as(shell, version, &copy_number(version)).await?;
+                    // An unknown version would be refused too, which proves nothing.
+                    if published.code() != Some(exit::OK) {
+                        continue;
+                    }
                     format!("rollout {}", copy_number(version))
                 }
             };

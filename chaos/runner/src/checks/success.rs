@@ -126,7 +126,7 @@ fn false_success(record: &Record, command: &Command) -> Vec<Finding> {
                 || run.game.reads == Source::Sdk && run.started + REJOIN <= end.from
         };
         let end = record.closed_port(host, command.host, at).filter(|_| command.is_emergency());
-        let is_stranded = end.is_some_and(|end| end.from + REJOIN <= ended && is_known(end));
+        let is_stranded = end.is_some_and(|end| end.from + SLACK <= ended && is_known(end));
         is_listed
             && !is_stranded
             && (faults().any(|fault| fault.disables(host) || halts(fault))
@@ -221,7 +221,7 @@ fn observed_target(record: &Record, command: &Command) -> Option<u32> {
 /// [`check_lasting`] shows that a refusal has left the games alone.
 fn accepted_mistake(record: &Record, command: &Command) -> Judged {
     match command.exit {
-        Some(exit::USAGE | exit::FINDINGS | exit::CONFLICT) => Ok(None),
+        Some(exit::USAGE | exit::CONFLICT) => Ok(None),
         _ if record.has_controller_fault(command.began, command.ended) => {
             Err("was not refused during a fault")
         }
