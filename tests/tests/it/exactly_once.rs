@@ -234,11 +234,13 @@ fn last_tick(seen: &[Delivery]) -> Option<u64> {
 
 async fn await_tick_after(consumer: &mut Consumer, before: Option<u64>) -> Result<()> {
     loop {
-        let seen = consumer.deliveries.all();
-        if last_tick(&seen) > before {
+        let log = &consumer.deliveries;
+        let received = log.count();
+        // This runs after every batch, so it copies the log only once a timer has fired.
+        if log.last_instant() > before && last_tick(&log.all()) > before {
             return Ok(());
         }
-        consumer.await_more(seen.len()).await?;
+        consumer.await_more(received).await?;
     }
 }
 

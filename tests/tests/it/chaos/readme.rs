@@ -4,6 +4,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 use cairn_harness::blocking::Cli;
+use cairn_harness::signal::Signal;
 use cairn_harness::{TIMEOUT, files, slot};
 use cairn_tests::etcd;
 
@@ -49,6 +50,8 @@ fn the_tour_runs_in_order() {
     for (command, expected) in tour {
         // The test runs as root, on binaries that are built.
         if command.starts_with("cargo build ") {
+            // The rest does not use `dev`. Suspended, it keeps its ports, but compiles no further version.
+            dev.signal(Signal::STOP);
             continue;
         }
         let line = format!("{export}\n{}", command.trim_start_matches("sudo "));

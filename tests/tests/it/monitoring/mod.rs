@@ -29,7 +29,8 @@ fn promtool(arguments: &str, input: &str) -> Result<()> {
     std::fs::write(&file, input)?;
     let mut command = Command::new(program);
     command.args(arguments.split(' ')).current_dir(&directory).stdin(File::open(file)?);
-    let output = command.output()?;
+    // Fewer garbage collections save a fifth of the CPU time.
+    let output = command.env("GOGC", "800").output()?;
     let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
     ensure!(output.status.success(), "promtool {arguments}:\n{printed}");
     Ok(())

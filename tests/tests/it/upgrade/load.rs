@@ -20,9 +20,10 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{REQUEST, TIMEOUT};
 
-const EVENT_INTERVAL: Duration = Duration::from_millis(100);
-const EVALUATION_INTERVAL: Duration = Duration::from_millis(20);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Each event costs a poll and an ack at every host, so a higher rate saturates two cores.
+const EVENT_INTERVAL: Duration = Duration::from_millis(400);
+const EVALUATION_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub(super) struct Load {
     recorder: Recorder,
