@@ -46,6 +46,10 @@ pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Resul
         format!("Dir::Cache={}", apt.join("cache").display()),
         // The sandbox user of apt cannot write below a root-owned clone.
         "APT::Sandbox::User=root".to_owned(),
+        // Container images disable these caches, and each command then parses all lists again.
+        "Dir::Cache::pkgcache=pkgcache.bin".to_owned(),
+        "Dir::Cache::srcpkgcache=srcpkgcache.bin".to_owned(),
+        "Acquire::IndexTargets::deb::DEP-11::DefaultEnabled=false".to_owned(),
     ];
     let apt_get = |subcommand: &str, rest: &[&str]| {
         let mut command = Command::new("apt-get");
@@ -66,7 +70,10 @@ pub(crate) fn unpack_debian(package: &str, parts: &[&str], into: &Path) -> Resul
         let simulate = ["--simulate", "--no-install-recommends"];
         text(apt_get("install", &simulate).args(options).args(&names))
     };
-    let (local_plan, full_plan) = (plan(&[])?, plan(&["-o", "Dir::State::status=/dev/null"])?);
+    // With its own cache, because a cache includes the installed packages.
+    let empty = ["-o", "Dir::State::status=/dev/null", "-o", "Dir::Cache::pkgcache=empty.bin"];
+    let local_plan = plan(&[])?;
+    let full_plan = if parts.is_empty() { String::new() } else { plan(&empty)? };
     let selected = Vec::from_iter(to_unpack(&local_plan, &full_plan, &names, parts));
     run(package, apt_get("download", &selected).stdout(stderr()))?;
     let entries = std::fs::read_dir(&archives)
