@@ -288,7 +288,9 @@ hub_main() {
     --service-account-issuer https://kubernetes.default.svc --service-account-key-file "$DIR/accounts.key" \
     --service-account-signing-key-file "$DIR/accounts.key" --kubelet-preferred-address-types InternalIP \
     --feature-gates SizeBasedListCostEstimate=false # which wants a newer etcd
-  until api_is_up; do sleep 0.5; done
+  until api_is_up; do sleep 1; done
+  # The nodes and `up` wait for this file, because each start of kubectl is costly.
+  touch "$DIR/api-ready"
   daemon controllers kube-controller-manager --kubeconfig "$DIR/kubeconfig" --leader-elect=false --secure-port 0 \
     --root-ca-file "$DIR/ca.crt" --service-account-private-key-file "$DIR/accounts.key" \
     --flex-volume-plugin-dir "$DIR/plugins"
@@ -355,7 +357,7 @@ evictionHard: {nodefs.available: 100Mi}
 imageGCHighThresholdPercent: 100
 YAML
   daemon "node$n-containerd" containerd --config "$home/containerd.toml"
-  until [[ -e $DIR/images-loaded ]] && api_is_up; do sleep 0.5; done
+  until [[ -e $DIR/images-loaded && -e $DIR/api-ready ]]; do sleep 0.5; done
   daemon "node$n-kubelet" kubelet --config "$home/kubelet.yaml" --kubeconfig "$DIR/node$n.kubeconfig" --node-ip "$LAN.1$n"
   daemon "node$n-proxy" kube-proxy --kubeconfig "$DIR/kubeconfig" --cluster-cidr "$PODS.0.0/16" \
     --conntrack-max-per-core 0 --oom-score-adj "$(cat /proc/self/oom_score_adj)"
@@ -422,7 +424,7 @@ up() {
   done
   load_busybox
   touch "$DIR/images-loaded"
-  wait_for 180 "the API server" beside kubectl --request-timeout 5s get --raw /readyz
+  wait_for 180 "the API server" test -e "$DIR/api-ready"
   wait_for 180 "the nodes" nodes_are_ready
   say "$count nodes are ready"
 }

@@ -17,7 +17,9 @@ use super::{Helm, program};
 /// Long enough that only a bug reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Each poll starts `kubectl`, and the server needs seconds.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Go programs that run briefly need to collect garbage less often than by default.
+const GOGC: &str = "400";
 const ADMIN_TOKEN: &str = "admin-of-this-test";
 
 /// An API server and its etcd. Dropping it kills both processes and removes all data.
@@ -93,6 +95,7 @@ impl Cluster {
             .arg(format!("--service-account-key-file={}", path("account.pub")))
             .args(["--service-cluster-ip-range=10.0.0.0/24"])
             .arg("--disable-admission-plugins=ServiceAccount")
+            .env("GOGC", GOGC)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
@@ -124,7 +127,7 @@ impl Cluster {
     pub(super) fn command(&self, program: PathBuf, arguments: &[&str]) -> Command {
         let mut command = Command::new(program);
         command.args(arguments).env("KUBECONFIG", self.path("config")).env("HOME", self.dir.path());
-        command.stdin(Stdio::null()).kill_on_drop(true);
+        command.env("GOGC", GOGC).stdin(Stdio::null()).kill_on_drop(true);
         command
     }
 

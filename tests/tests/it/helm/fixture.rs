@@ -19,7 +19,7 @@ use crate::BINARY;
 
 /// Long enough that only a bug reaches it.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) const VERSIONS: [&str; 2] = ["1.0.0", "1.1.0"];
 pub(super) const NAMESPACE: [&str; 2] = ["--namespace", "games"];
 pub(super) const OBJECT: &str = "rulesetrelease/rules";

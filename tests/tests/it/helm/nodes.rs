@@ -17,7 +17,9 @@ const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/kubernetes/cluster.sh
 const CAIRN: &str = env!("CARGO_BIN_EXE_cairn-under-test");
 /// Long enough that only a bug reaches it.
 const TIMEOUT: Duration = Duration::from_secs(240);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Each poll starts two shells and `kubectl`, so a long wait backs off.
+const PAUSE_MIN: Duration = Duration::from_millis(500);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// A running cluster, which is removed on drop.
 pub(super) struct KubeCluster {
@@ -106,7 +108,7 @@ impl KubeCluster {
             } else if started.elapsed() > TIMEOUT {
                 bail!("`{query}` never printed {expected:?}; last result: {found:?}");
             }
-            std::thread::sleep(POLL_INTERVAL);
+            std::thread::sleep((started.elapsed() / 3).clamp(PAUSE_MIN, PAUSE_MAX));
         }
     }
 
