@@ -35,8 +35,10 @@ fn pre_commit() -> PathBuf {
     let venv = Path::new(env!("CARGO_TARGET_TMPDIR")).join("pre-commit");
     let program = venv.join("bin").join("pre-commit");
     if !program.is_file() {
-        Cli::new("python3").args("-m venv --clear").ok(&[&venv]);
-        Cli::new(venv.join("bin/pip")).ok(&["install", "--quiet", PRE_COMMIT]);
+        // A pip of its own would take longer to install than pre-commit.
+        Cli::new("python3").args("-m venv --clear --without-pip").ok(&[&venv]);
+        let pip = Cli::new("python3").args("-m pip --python").arg(venv.join("bin/python"));
+        pip.ok(&["install", "--quiet", PRE_COMMIT]);
     }
     program
 }

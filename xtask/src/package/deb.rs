@@ -1,9 +1,11 @@
 //! Builds the Debian package with `dpkg-deb`, since `cargo-deb` would add 200 crates to the build.
 
+use std::io::BufRead as _;
 use std::process::Command;
 
 use super::{Package, VERSION, read, source_date, write_file};
 use crate::step::{output, root, run, text};
+use crate::target::Target;
 
 const SCRIPTS: [&str; 3] = ["postinst", "prerm", "postrm"];
 
@@ -40,7 +42,14 @@ impl Package {
             let text = read(&root().join("packaging/debian").join(script))?;
             write_file(&meta.join(script), &text, 0o755)?;
         }
-        let compression: &[&str] = if self.quick { &["-Zgzip", "-z1"] } else { &["-Zxz"] };
+        let compression: &[&str] = if !self.quick {
+            &["-Zxz"]
+        } else if self.target == Target::HOST {
+            &["-Znone"]
+        } else {
+            // `cross` checks the package with lintian, which expects compression.
+            &["-Zgzip", "-z1"]
+        };
         let mut build = Command::new("dpkg-deb");
         build
             .env("SOURCE_DATE_EPOCH", source_date()?)
@@ -76,15 +85,18 @@ pub(super) fn changelog() -> Result<String, String> {
 }
 
 /// Returns the highest glibc symbol version that the binary references.
-fn libc_version(program: &[u8]) -> String {
-    const PREFIX: &[u8] = b"GLIBC_2.";
-    let symbols = program.windows(PREFIX.len() + 2).filter(|window| window.starts_with(PREFIX));
-    let minor = symbols.filter_map(|window| {
-        let digits = &window[PREFIX.len()..];
-        let count = digits.iter().take_while(|byte| byte.is_ascii_digit()).count();
+fn libc_version(mut program: &[u8]) -> String {
+    let minor = |rest: &[u8]| {
+        let digits = rest.strip_prefix(b"LIBC_2.")?;
+        let count = digits.iter().take(2).take_while(|byte| byte.is_ascii_digit()).count();
         std::str::from_utf8(&digits[..count]).ok()?.parse::<u8>().ok()
-    });
-    format!("2.{}", minor.max().unwrap_or_default())
+    };
+    let mut highest: Option<u8> = None;
+    // `skip_until` searches with optimised code, even in an unoptimised build.
+    while program.skip_until(b'G').is_ok_and(|skipped| skipped > 0) {
+        highest = highest.max(minor(program));
+    }
+    format!("2.{}", highest.unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -72,8 +72,11 @@ impl Package {
         ]);
         run("image", build.arg(file).arg(format!("--platform=linux/{arch}")).arg(&context))?;
         let mut save = Command::new(&podman);
-        save.args(["save", "--quiet", "--format", "oci-archive", "--output"]);
-        run("archive", save.arg(archive).arg(&tag))?;
+        save.args(["save", "--quiet", "--format", "oci-archive"]);
+        if self.quick {
+            save.arg("--uncompressed");
+        }
+        run("archive", save.arg("--output").arg(archive).arg(&tag))?;
         // Only the archive is kept; users load the image from it.
         run("clean up", Command::new(&podman).args(["rmi", &tag]))
     }

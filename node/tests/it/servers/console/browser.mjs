@@ -7,7 +7,20 @@ import { chromium } from "playwright-core";
 const given = JSON.parse(process.argv[2] ?? "");
 const WIDTHS = [1280, 390];
 
-export const browser = await chromium.launch({ executablePath: given.browser, args: ["--no-sandbox"] });
+const DISABLED_FEATURES = [
+  // Even a headless Chromium renders these parts of its toolbar as web pages, for a quarter of its CPU time.
+  "InitialWebUI", "WebUIOmniboxAimPopup", "WebUIOmniboxPopup", "WebUIReloadButton",
+  // Playwright's own list, which this one replaces.
+  "AimEnabled", "AvoidCorsURLLoaderRestartOnRedirect", "AvoidUnnecessaryBeforeUnloadCheckSync",
+  "DestroyProfileOnBrowserClose", "HttpsFirstBalancedModeAutoEnable", "HttpsUpgrades", "LensOverlay", "MediaRouter",
+  "NetworkTimeServiceQuerying", "OptimizationHints", "PaintHolding", "PreconnectToSearch",
+  "SuppressFullscreenFromUnfocusedView", "ThirdPartyStoragePartitioning",
+];
+
+export const browser = await chromium.launch({
+  executablePath: given.browser,
+  args: ["--no-sandbox", `--disable-features=${DISABLED_FEATURES.join()}`],
+});
 export const page = await browser.newPage({ timezoneId: "Europe/Berlin", viewport: { width: 1280, height: 900 } });
 
 /** @param {boolean} holds @param {string} what @returns {asserts holds} */
@@ -86,8 +99,8 @@ export async function send(reason) {
  */
 export async function look(name) {
   for (const width of WIDTHS) {
+    await page.setViewportSize({ width, height: 900 });
     for (const colorScheme of /** @type {const} */ (["light", "dark"])) {
-      await page.setViewportSize({ width, height: 900 });
       await page.emulateMedia({ colorScheme });
       const found = await page.evaluate(unreadable);
       check(found.length === 0, `${name}, ${width}, ${colorScheme}: ${found.join("; ")}`);
@@ -112,12 +125,18 @@ export async function screenshot(path, height) {
 function unreadable() {
   const canvas = new OffscreenCanvas(1, 1).getContext("2d", { willReadFrequently: true });
   if (!canvas) return ["no canvas to read colours with"];
+  // A page has few colours, and reading a pixel is slow.
+  const known = /** @type {Map<string, number[]>} */ (new Map());
   /** @param {string} colour */
   const read = (colour) => {
+    const cached = known.get(colour);
+    if (cached) return cached;
     canvas.clearRect(0, 0, 1, 1);
     canvas.fillStyle = colour;
     canvas.fillRect(0, 0, 1, 1);
-    return [...canvas.getImageData(0, 0, 1, 1).data];
+    const pixel = [...canvas.getImageData(0, 0, 1, 1).data];
+    known.set(colour, pixel);
+    return pixel;
   };
   /** @param {number[]} colour */
   const luminance = (colour) => {
@@ -132,6 +151,8 @@ function unreadable() {
   for (const box of document.querySelectorAll(".editor :is(table, .scroll)")) {
     if (innerWidth < 500 && box.scrollWidth > box.clientWidth + 1) found.push(`clipped: ${box.textContent?.slice(0, 40)}`);
   }
+  // The page updates every live range when it changes, so there is only one.
+  const range = new Range();
   const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
   while (texts.nextNode()) {
     const at = texts.currentNode.parentElement;
@@ -139,7 +160,6 @@ function unreadable() {
     if (!at || !text || at.closest(".unseen, .skip, noscript") || !at.checkVisibility()) continue;
     // A word that is too long for a phone, such as a digest, has to break.
     for (const word of texts.currentNode.textContent?.matchAll(/(?<!\w)\w{2,24}(?!\w)/g) ?? []) {
-      const range = new Range();
       range.setStart(texts.currentNode, word.index);
       range.setEnd(texts.currentNode, word.index + word[0].length);
       if (range.getClientRects().length > 1) found.push(`broken word: ${word[0]}`);

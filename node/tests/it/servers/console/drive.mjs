@@ -204,6 +204,8 @@ check((await own.locator("form, .button").count()) === 0, "an agent's own page o
 const plain = await (await browser.newContext({ javaScriptEnabled: false })).newPage();
 await plain.goto(`${given.agents[3]}/console`);
 check((await plain.locator("h1").innerText()).startsWith("Healthy"), "nothing to read without scripts");
+// It would reload every few seconds.
+await plain.close();
 
 await large();
 
