@@ -7,6 +7,8 @@ use anyhow::{Context, Result};
 use super::{Project, contract, events, pins, run, shared_rules, starter_rules, tools};
 
 const NO_FEEDS: &str = "<configuration><packageSources><clear/></packageSources></configuration>";
+/// The build tools exit before recompiling their hot methods pays off.
+pub(super) const NO_TIER_UP: (&str, &str) = ("DOTNET_TC_CallCounting", "0");
 
 /// One test, so that the package is built once.
 #[test]
@@ -21,6 +23,7 @@ fn dotnet_passes_the_manual_the_shared_cases_and_events() -> Result<()> {
         // A shared cache would supply an earlier build with the same version number.
         ("NUGET_PACKAGES", manual.path().join(".packages").into_os_string()),
         ("TreatWarningsAsErrors", "true".into()),
+        (NO_TIER_UP.0, NO_TIER_UP.1.into()),
     ];
     manual.run_docs(".NET", &environment, &[dotnet.parent().context("a folder")?])?;
 

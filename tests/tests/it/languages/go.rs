@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use cairn_harness::Cli;
@@ -20,24 +21,34 @@ const GO_ENV: [(&str, &str); 4] = [
     ("GOCACHE", concat!(env!("CARGO_TARGET_TMPDIR"), "/go-cache")),
     ("GOPROXY", "off"),
     ("GOTOOLCHAIN", "local"),
-    ("GOFLAGS", ""),
+    // DWARF takes much of the linker's time, and stack traces do not need it.
+    ("GOFLAGS", "-ldflags=-w"),
 ];
 const EXIT_CASES: [(&str, bool); 2] = [("fail returning", false), ("outlive rules", true)];
 
 /// Returns `go`, offline in the project. It finds the C package there, if that is unpacked.
 pub(super) fn go_command(project: &Project) -> Result<Command> {
     let mut command = project.command(program("CAIRN_GO", "go", "golang")?)?;
-    command.envs(GO_ENV);
+    // The compiler is faster with fewer garbage collections.
+    command.envs(GO_ENV).env("GOGC", "400");
     if let Ok(archive) = project.file("cairn-c-", ".tar.gz") {
         let package = archive.to_string_lossy().replace(".tar.gz", "");
-        command.env("CGO_CFLAGS", format!("-I{package}/include"));
-        command.env("CGO_LDFLAGS", format!("-L{package}/lib -Wl,-rpath,{package}/lib"));
+        // With paths in `CGO_CFLAGS` or `CGO_LDFLAGS`, each project would compile `net/http` again.
+        command.env("CPATH", format!("{package}/include"));
+        command.envs(["LIBRARY_PATH", "LD_RUN_PATH"].map(|name| (name, format!("{package}/lib"))));
     }
     Ok(command)
 }
 
 fn go(project: &Project, arguments: &str) -> Result<()> {
     run(go_command(project)?.args(arguments.split(' '))).map(drop)
+}
+
+/// Runs `go test` with the default garbage collector.
+fn go_test(project: &Project, arguments: &str) -> Result<()> {
+    let mut test = go_command(project)?;
+    test.env_remove("GOGC").args(["test", "-vet=all", "-count=1", "-timeout=2m"]);
+    run(test.args(arguments.split(' '))).map(drop)
 }
 
 /// Writes the driver of the shared cases, with this function `open`.
@@ -97,8 +108,8 @@ fn go_passes_shared_cases() -> Result<()> {
     project.write("events/main.go", include_str!("events.go"))?;
     project.write("events/main_test.go", include_str!("events_test.go"))?;
     project.write("events/rules_test.go", include_str!("rules_test.go"))?;
-    go(&project, "test -vet=all -count=1 -timeout=2m ./events")?;
     go(&project, "build -o events/driver ./events")?;
+    go_test(&project, "./events")?;
     let driver = || project.command(project.path().join("events/driver"));
     events::check(&driver)?;
     events::check_discovery(&driver)
@@ -114,8 +125,8 @@ fn go_in_process_passes_shared_cases_and_the_contract_without_races() -> Result<
     go(&project, "vet cairn.example/cairn/native")?;
     project.write("native_test.go", include_str!("go/native_test.go"))?;
     project.cli()?.arg("build").arg(cases().join("rules")).ok("--out cases.bundle");
-    go(&project, "test -race -vet=all -count=1 -timeout=2m .")?;
     go(&project, "build -race -o go-driver .")?;
+    go_test(&project, "-race .")?;
     let driver = || -> Result<Command> {
         let mut driver = project.command(project.path().join("go-driver"))?;
         // By default the detector delays each exit by a second.
@@ -185,6 +196,8 @@ async fn serve_through_restarts(service: &Path, rules: PathBuf) -> Result<()> {
             let answer = wave(&mut connection).await?;
             ensure!(answer["monsters"] == 12 || answer["monsters"] == 0, "{answer}");
             count += 1;
+            // An unpaced load would take every core.
+            tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(count)
     }));

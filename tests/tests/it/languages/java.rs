@@ -8,7 +8,8 @@ use super::{Project, cases, contract, events, pins, run, shared_rules, starter_r
 
 const JAR: &str = concat!("cairn-game-", env!("CARGO_PKG_VERSION"), ".jar");
 /// Short-lived JVMs use less CPU without the optimizing compiler.
-const JVM_OPTIONS: (&str, &str) = ("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
+pub(super) const JVM_OPTIONS: (&str, &str) =
+    ("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC");
 
 /// One test, so that the package is built once.
 #[test]
@@ -60,7 +61,10 @@ fn java_passes_the_shared_cases_the_manual_and_events() -> Result<()> {
     project.run_cases(&|| java(&["Driver"]))?;
     pins::check(&project, java(&["Driver"])?)?;
     ensure!(temporary.read_dir()?.count() == 0, "the extracted library was left behind");
-    events::check(&|| java(&["Events"]))?;
+    // Otherwise each of these many processes would extract the library again.
+    let library = cairn_harness::artifacts::c_library("so")?;
+    let library = format!("-Dcairn.library={}", library.display());
+    events::check(&|| java(&[library.as_str(), "Events"]))?;
 
     let manual = Project::start(starter_rules)?;
     std::fs::copy(project.path().join(JAR), manual.path().join(JAR))?;

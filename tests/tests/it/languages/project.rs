@@ -11,7 +11,7 @@ use cairn_harness::signal::{self, Signal};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{MANUAL, WORKSPACE, blocks, cases, commands, exits, reports, run};
+use super::{MANUAL, WORKSPACE, blocks, cases, commands, dotnet, exits, java, reports, run};
 use crate::BINARY;
 
 /// An empty project beside a running `cairn dev`, whose only agent serves the rules.
@@ -70,6 +70,8 @@ impl Project {
         let library = cairn_harness::artifacts::c_library("so")?;
         let mut package = Command::new("cargo");
         package.current_dir(WORKSPACE).args(["xtask", "package", "games", kind, "--library"]);
+        // The unoptimised library is large, so compress it quickly.
+        package.env("GZIP", "-1").envs([java::JVM_OPTIONS, dotnet::NO_TIER_UP]);
         run(package.arg(library).arg("--into").arg(self.path())).map(drop)
     }
 

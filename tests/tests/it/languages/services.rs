@@ -176,8 +176,7 @@ fn a_static_go_service_runs_in_an_empty_root_file_system() -> Result<()> {
         library.join("libcairn.a"),
     )?;
     let mut build = go_command(&project)?;
-    build.env("CGO_CFLAGS", format!("-I{WORKSPACE}/sdk/c/include"));
-    build.env("CGO_LDFLAGS", format!("-L{}", library.display()));
+    build.env("CPATH", format!("{WORKSPACE}/sdk/c/include")).env("LIBRARY_PATH", &library);
     build.current_dir(format!("{WORKSPACE}/examples/go-service")).args([
         "build",
         "-tags",
