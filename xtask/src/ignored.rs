@@ -13,10 +13,10 @@ pub(crate) enum Class {
     Verify,
     /// `needs root`, possibly among programs: `verify` runs it as root.
     Root,
-    /// `needs root and cgroup v1`: `verify` runs it as root on a machine that can run pods.
-    Pods,
     /// `long: WHY`: `nightly` runs it.
     Long,
+    /// `long: needs cgroup v1`: `nightly` runs it on a machine that can run pods.
+    Pods,
     /// `cross: WHAT`: `cross`, a part of `nightly`, runs it on the packages for another platform.
     Cross,
     /// `writes FILE`: a generator, which only runs by name.
@@ -27,9 +27,9 @@ impl Class {
     fn from_reason(reason: &str) -> Option<Class> {
         let (first, rest) = reason.split_once(' ')?;
         match first {
-            "needs" if rest.contains("cgroup v1") => Some(Class::Pods),
             "needs" if rest.split([' ', ',']).any(|word| word == "root") => Some(Class::Root),
             "needs" | "slow:" => Some(Class::Verify),
+            "long:" if rest.contains("cgroup v1") => Some(Class::Pods),
             "long:" => Some(Class::Long),
             "cross:" => Some(Class::Cross),
             "writes" => Some(Class::Writes),
@@ -136,7 +136,7 @@ mod tests {
             ("slow: 70 seeds", Class::Verify),
             ("needs root, etcd and ip", Class::Root),
             ("needs etcd and root", Class::Root),
-            ("needs root and cgroup v1", Class::Pods),
+            ("long: needs cgroup v1", Class::Pods),
             ("long: a month", Class::Long),
             ("cross: Wine", Class::Cross),
             ("writes the header", Class::Writes),

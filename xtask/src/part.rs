@@ -70,7 +70,7 @@ impl Part {
         let needs = |names: &[&str]| programs.split([' ', ',']).any(|word| names.contains(&word));
         if OPTIMISED.iter().any(|suite| test.file.starts_with(suite.folder)) {
             Part::Sim
-        } else if needs(&["helm", "kubectl", "kube-apiserver", "cgroup"]) {
+        } else if needs(&["helm", "kubectl", "kube-apiserver"]) {
             Part::Kubernetes
         } else if needs(&LANGUAGES) {
             Part::Languages
@@ -142,7 +142,6 @@ mod tests {
             ("gossip/tests/it/soak.rs", "slow: more seeds", Part::Sim),
             ("tests/tests/it/chaos.rs", "needs root, etcd and ip", Part::Chaos),
             ("a.rs", "needs root, helm and nginx", Part::Kubernetes),
-            ("a.rs", "needs root and cgroup v1", Part::Kubernetes),
             ("a.rs", "needs a JDK", Part::Languages),
             ("a.rs", "needs etcd and the previous release", Part::Upgrade),
             ("a.rs", "slow: every node of fifty reports", Part::Fleet),

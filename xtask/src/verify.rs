@@ -24,7 +24,7 @@ Parts (default: all):
   sim         the simulation's sweeps, and the slow tests of gossip and the bridge, optimised
   fleet       every ignored test that no other part has: etcd, packages, real servers
   languages   the SDKs, generated code, editors and the console in a browser
-  kubernetes  the charts, the bridge and real pods
+  kubernetes  the charts and the bridge
   upgrade     to and from the previous release
   chaos       small chaos scenarios; needs root
   rustdoc     the documentation of every crate, without warnings
@@ -109,8 +109,7 @@ fn can_run(test: &Test) -> bool {
     match test.class {
         Class::Verify => true,
         Class::Root => is_root(),
-        Class::Pods => is_root() && kube::has_cgroup_v1(),
-        Class::Long | Class::Cross | Class::Writes => false,
+        Class::Long | Class::Pods | Class::Cross | Class::Writes => false,
     }
 }
 
@@ -217,15 +216,11 @@ fn divide(mut all: Outcome, parts: &[Part], tests: &[Test]) -> Vec<Outcome> {
 }
 
 fn print_skipped(skipped: &[&Test]) {
-    let skips_pods = skipped.iter().any(|test| test.class == Class::Pods);
-    if skips_pods && std::env::var_os("GITHUB_ACTIONS").is_some() {
-        println!("::warning::The test on real pods did not run: this runner lacks cgroup v1.");
-    }
     for (class, heading) in [
         (Class::Long, "Left to `cargo xtask nightly tests`:"),
+        (Class::Pods, "Left to `cargo xtask nightly tests` on a machine with cgroup v1:"),
         (Class::Cross, "Left to `cargo xtask nightly cross`:"),
         (Class::Root, "NOT run, because they need root:"),
-        (Class::Pods, "NOT run, because this machine cannot run pods:"),
     ] {
         let mut tests = skipped.iter().filter(|test| test.class == class).peekable();
         if tests.peek().is_some() {
@@ -254,10 +249,15 @@ fn summarize(outcomes: &[Outcome]) -> Result<(), String> {
 pub(crate) fn long_tests() -> Result<(), String> {
     require_root("the long tests")?;
     let mut long = ignored::tests(&root())?;
-    long.retain(|test| test.class == Class::Long);
+    let runs_pods = kube::has_cgroup_v1();
+    long.retain(|test| test.class == Class::Long || test.class == Class::Pods && runs_pods);
+    if !runs_pods {
+        // GitHub Actions shows a line with this prefix on the run's page.
+        println!("::warning::The test on real pods does not run: this machine lacks cgroup v1.");
+    }
     let mut programs = fetch(&Part::ALL)?;
     tools::grpc_go()?;
-    programs.push(("CAIRN_ARGOCD", crate::kube::argocd()?));
+    programs.push(("CAIRN_ARGOCD", kube::argocd()?));
     let filter = format!("({}) - {}", ignored::filter(&long), optimised_filter());
     let mut tests = nextest::command(tools::node_folder()?)?;
     tests.envs(programs).args(["--run-ignored=only", "-E", &filter]);

@@ -90,7 +90,7 @@ impl Coordinator for Embedded {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd"]
+#[ignore = "long: more events, and etcd instead of the embedded coordinator"]
 async fn every_event_exactly_once_through_kills_cuts_and_restarts() -> Result<()> {
     let _slot = slot::take();
     let seed = seed()?;

@@ -44,7 +44,7 @@ impl TestEnv {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
+#[ignore = "long: combines two faults that CI tests separately"]
 async fn a_failed_rollback_stays_rolled_back_under_an_outdated_crd() -> Result<()> {
     let _slot = slot::take();
     let mut env = TestEnv::without_bridge(Helm::Four, true).await?;

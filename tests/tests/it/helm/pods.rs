@@ -332,7 +332,7 @@ fn follow_guide(nodes: &KubeCluster) -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs root and cgroup v1"]
+#[ignore = "long: needs cgroup v1, and ten minutes"]
 fn the_kubernetes_page_works_on_real_pods() -> Result<()> {
     let _slot = slot::take();
     let nodes = KubeCluster::start()?;

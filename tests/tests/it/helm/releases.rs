@@ -96,7 +96,7 @@ async fn check_recovery(helm: Helm) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
+#[ignore = "long: repeats the test of Helm 4"]
 async fn all_rollback_methods_work_with_helm_3() -> Result<()> {
     let _slot = slot::take();
     check_rollback_methods(Helm::Three).await

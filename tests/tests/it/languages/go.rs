@@ -155,7 +155,7 @@ fn go_doc_examples_work() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs go and tar"]
+#[ignore = "long: needs go and tar; a load through ten restarts"]
 fn go_service_fails_no_request_through_releases_a_kill_and_agent_restarts() -> Result<()> {
     let project = Project::start(starter_rules)?;
     project.package("c")?;

@@ -37,7 +37,7 @@ fn the_express_middleware_counts_each_kind_of_request() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs node and npm"]
+#[ignore = "long: needs node and npm; CI runs the same rollouts with Flask"]
 fn a_healthy_express_service_passes_and_one_that_throws_is_quarantined() -> Result<()> {
     let (_slot, project) = (slot::take(), compiled(include_str!("express/service.ts"))?);
     let service = |mode: &str, cluster: &Cluster, host: usize| -> Result<Cli> {

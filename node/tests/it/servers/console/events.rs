@@ -9,7 +9,7 @@ use crate::EXAMPLE;
 use crate::servers::launch::{Server, solo};
 
 #[test]
-#[ignore = "needs chromium and node"]
+#[ignore = "long: needs chromium and node; repeats flows of other tests on two channels"]
 fn events_tables_a_release_and_a_kill_stay_on_staging() {
     let _slot = slot::take();
     let home = tempfile::tempdir().unwrap();
