@@ -20,6 +20,9 @@ pub(crate) const START_MS: u64 = 10_000;
 /// A program whose runs last longer on average is a long-lived server, which is restarted now and then. The value is
 /// a guess between a long match and a nightly restart.
 pub(crate) const MATCH_MS_MAX: u64 = 2 * 3_600_000;
+/// A program that comes and goes beside a server within this time is a tool, whose end fails no check. More would hide
+/// the crash of a server that was just added. The value is a guess.
+pub(crate) const TOOL_MAX: Duration = Duration::from_secs(600);
 /// A server without progress for this long is hung. SDKs allow a service as long without a finished request, and the
 /// manual states it. It is a guess at the longest normal pause, such as the loading of a map.
 pub(crate) const SILENCE_TIMEOUT: Duration = Duration::from_secs(10);

@@ -7,9 +7,10 @@ use cairn_merkle::Digest;
 use cairn_types::liveness::{Server, ServerState};
 
 use crate::timing::{
-    PROMPT_MAX, REPORTED_VACANCY, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN, VACANCY_MAX,
+    PROMPT_MAX, REPORTED_VACANCY, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN, TOOL_MAX,
+    VACANCY_MAX,
 };
-use crate::{Hold, Presence, SHORT_MAX, Tally, early_limit};
+use crate::{Hold, Presence, Tally, early_limit};
 
 /// The lone failed probes that a streak ignores. More of them are restarts between two probes. The value is a guess.
 const BLIPS_MAX: u64 = 2;
@@ -603,9 +604,9 @@ impl Slot {
         self.may_be_job() && self.role != Role::Steady && self.longest_run < STEADY_MIN
     }
 
-    /// Returns whether the slot's runs were all short, and the last one began well after the running `server`.
+    /// Returns whether the slot's runs were all as short as a tool's, and the last one began well after the running `server`.
     pub(crate) fn was_tool_beside(&self, server: &Server, now: Time) -> bool {
-        self.longest_run < SHORT_MAX
+        self.longest_run < TOOL_MAX
             && !self.is_supervised()
             && server.is_running()
             && server.age >= self.vacancy(now) + self.server.age + STEADY_MIN

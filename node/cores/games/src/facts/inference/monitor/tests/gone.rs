@@ -102,12 +102,12 @@ fn matches_that_have_followed_each_other_at_once_are_gone_like_a_server() {
 }
 
 #[test]
-fn a_short_run_beside_an_older_server_is_no_lost_program() {
+fn a_tool_beside_an_older_server_is_no_lost_program() {
     for (others, seconds, is_lost) in [
-        (&["world"][..], 20, false),
-        (&["world"], 59, false),
-        (&["world"], 60, true),
-        (&[], 20, true),
+        (&["world"][..], 70, false),
+        (&["world"], 599, false),
+        (&["world"], 600, true),
+        (&[], 70, true),
     ] {
         let mut node = Node::with(others);
         node.run_and_end("tool", seconds);
