@@ -128,7 +128,8 @@ groups:
           summary: Cairn has no live controller, or no controller reaches etcd.
           description: >-
             Live versions keep serving, but publishing, rollouts and automatic rollbacks fail. `cairn status`
-            gives the cause. Start a controller or restore etcd. `cairn rollback --break-glass` works meanwhile.
+            gives the cause. Start a controller or restore etcd. `cairn rollback --channel CHANNEL --break-glass` works
+            meanwhile.
 
       - alert: CairnNoLeader
         expr: |

@@ -143,7 +143,7 @@ impl NoCoordinator {
             }
             NoCoordinator::Unreachable(_) => {
                 "retry when etcd is reachable; live versions keep serving, and `cairn rollback \
-                 --break-glass` works without it"
+                 --channel CHANNEL --break-glass --reason TEXT` works without it"
             }
         }
     }
@@ -415,11 +415,12 @@ impl ProposeError {
             ProposeError::NoCoordinator(error) => Some(error.hint()),
             ProposeError::Unconfirmed(_) => Some(
                 "check `cairn history` before you repeat it; a break-glass rollback does not need the \
-                 coordinator: cairn rollback --break-glass",
+                 coordinator: cairn rollback --channel CHANNEL --break-glass --reason TEXT",
             ),
             ProposeError::InUse(_) => Some("remove the channel from these agents' --channel first"),
             ProposeError::Unreachable { .. } | ProposeError::ReadOnly { .. } => Some(
-                "a break-glass rollback does not need the coordinator: cairn rollback --break-glass",
+                "a break-glass rollback does not need the coordinator: \
+                 cairn rollback --channel CHANNEL --break-glass --reason TEXT",
             ),
             _ => None,
         }
