@@ -125,7 +125,8 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         let (downloads, is_exempt) = (Downloads::new(client, []), overrides || break_glass);
         preflight::check_quarantine(&downloads, current, &target, is_exempt, &command).await?;
         output::note(&format!(
-            "warning: {version} is not an earlier version of {}, so this is a move forward",
+            "warning: {version} is not an earlier version of {}, so this is a move forward; \
+             unlike `cairn rollout`, it quarantines the live version",
             current.channel
         ));
     }

@@ -6,7 +6,7 @@
 //! A quarantine applies to one channel, because another has other hosts and games. There it is only a warning.
 
 use cairn_gossip::BundleRef;
-use cairn_gossip::directive::Target;
+use cairn_gossip::directive::{Kind, Target};
 use cairn_merkle::Digest;
 use cairn_types::channels::{Channel, Quarantined, Step};
 use cairn_types::failure::Failure;
@@ -56,6 +56,10 @@ pub struct RolledBack {
 pub fn rolled_back(current: &Channel, history: &[Step]) -> Vec<RolledBack> {
     let of_entry = |entry: &Quarantined| {
         let rollback = rollback_of(entry, history)?;
+        // A move forward has undone no change of the version that it left. The oldest step may only look like one.
+        if rollback.kind == Some(Kind::Release) && history.last() != Some(rollback) {
+            return None;
+        }
         let later = history.iter().take_while(|step| step.generation > rollback.generation);
         let is_successor = |version: &&BundleRef| {
             version.digest != rollback.digest
@@ -181,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_quarantined_version_is_compared_with_what_its_rollback_restored() {
-        let cases: [(&str, &[&str]); 12] = [
+        let cases: [(&str, &[&str]); 13] = [
             ("1 2 3 <2", &["3<2"]),
             ("1 2 3 <1", &["3<1"]),
             ("1 2 3 <2 <1", &["2<1", "3<2 1"]),
@@ -190,6 +194,7 @@ mod tests {
             ("1 2 helm1 !2", &["2<1"]),
             ("1 2 3 <1 !2", &["2<1", "3<1"]),
             ("1 2 helm1", &[]),
+            ("1 2 <1 <2", &[]),
             // Only what went live after the rollback, and has stayed, lifts the quarantine.
             ("1 2 3 <2 4 5", &["3<2 5 4"]),
             ("1 2 <1 3 ~4", &["2<1 4 3"]),
