@@ -402,7 +402,7 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::BelieveVerdicts,
         "believe-verdicts",
         "C9",
-        162,
+        0,
         "a host that returns from isolation is believed that the others are down",
     ),
     defect(
