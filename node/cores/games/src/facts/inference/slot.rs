@@ -10,13 +10,16 @@ use crate::timing::{
     PROMPT_MAX, REPORTED_VACANCY, RESTART_MAX, SILENCE_TIMEOUT, START_MS, STEADY_MIN, TOOL_MAX,
     VACANCY_MAX,
 };
-use crate::{Hold, Presence, Tally, early_limit};
+use crate::{Hold, Presence, SHORT_MAX, Tally, early_limit};
 
 /// The lone failed probes that a streak ignores. More of them are restarts between two probes. The value is a guess.
 const BLIPS_MAX: u64 = 2;
 /// So many replacements that fail to start are a crash loop, however short the usual runs are. It must exceed a few
 /// quick deploys, and is otherwise a guess.
 const FAILED_STARTS_MAX: u64 = 6;
+/// So many short runs that exit with an error are a crash loop, even if the record is too short to show it. The value
+/// is a guess.
+const ERROR_EXITS_MAX: u32 = 3;
 /// A server that is replaced cleanly so often within a step is recycled. A rolling update and its revert replace each
 /// one twice. With more, workers that last almost a bake time would reach the default progress deadline.
 const RECYCLED_MIN: u32 = 3;
@@ -130,6 +133,8 @@ pub(crate) struct Slot {
     pub(crate) siblings: Tally,
     /// The replacements that have ended early in succession. `None` once one has stayed up.
     streak: Option<Tally>,
+    /// The successive short runs on this version that got past their start, and exited with an error status.
+    error_exits: u32,
     /// The streak's endings that were only one failed probe.
     blips: u64,
     /// Whether the streak was a crash loop before the live version.
@@ -171,6 +176,7 @@ impl Slot {
         if self.is_up() && self.run().game_ms >= START_MS {
             self.restarts_count = (!plays_matches).then_some(0);
         }
+        self.error_exits = 0;
         self.is_inherited = self.is_looping(now);
         if !self.is_inherited {
             self.end_streak();
@@ -315,6 +321,7 @@ impl Slot {
         self.longest_run = self.longest_run.max(server.worked_for());
 
         self.update_streak(change, bake);
+        self.count_error_exits(change);
         if self.status == Status::Up {
             self.note_progress(now);
         }
@@ -407,6 +414,16 @@ impl Slot {
                 }
             }
         }
+    }
+
+    fn count_error_exits(&mut self, change: Change) {
+        let is_error = self.server.has_exit_status && self.run().game_ms >= START_MS;
+        self.error_exits = match change {
+            _ if self.server.age >= SHORT_MAX => 0,
+            Change::Crashed if is_error => self.error_exits.saturating_add(1),
+            Change::Crashed | Change::Closed => 0,
+            _ => self.error_exits,
+        };
     }
 
     /// Returns whether the run that has just crashed belongs to the streak.
@@ -554,7 +571,11 @@ impl Slot {
     /// Returns whether the server is in a crash loop, or its supervisor has given up on one. A rollback ends
     /// that only once the server is back.
     pub(crate) fn has_crashed_out(&self, now: Time) -> bool {
-        (self.crash_loop().is_some() || self.rollback.is_some_and(|rollback| rollback.was_looping))
+        // Matches that also end cleanly are judged by their share of crashes.
+        let keeps_failing =
+            self.error_exits >= ERROR_EXITS_MAX && self.clean_count == 0 && self.is_supervised();
+        let was_looping = self.rollback.is_some_and(|rollback| rollback.was_looping);
+        (self.crash_loop().is_some() || keeps_failing || was_looping)
             && (self.server.is_running() || now.since(self.since) < REPORTED_VACANCY.end)
     }
 

@@ -206,6 +206,24 @@ fn a_game_that_never_starts_is_a_crash_loop_and_terminated_matches_are_not() {
 }
 
 #[test]
+fn error_exits_are_a_crash_loop_without_a_record_and_signals_are_not() {
+    for has_exit_status in [true, false] {
+        let mut node = Node { version: Some(OLD), ..Node::default() };
+        for count in 1..=5 {
+            let id = node.start("world");
+            node.run(17);
+            node.end(id, ServerState::Ended);
+            node.servers[id as usize].has_exit_status = has_exit_status;
+            node.run(1);
+            assert_eq!(node.has_problem(), has_exit_status && count >= 3, "run {count}");
+        }
+        node.start("world");
+        node.run(61);
+        assert_eq!(node.troubles(), []);
+    }
+}
+
+#[test]
 fn a_loop_that_began_on_the_baseline_is_no_evidence_until_it_ends() {
     let mut node = Node::with(&[]);
     (0..3).for_each(|_| node.run_and_end("game", 1));
