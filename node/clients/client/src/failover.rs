@@ -3,7 +3,7 @@
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
 use cairn_types::problem::Problem;
-use hyper::{Method, StatusCode};
+use hyper::Method;
 
 use crate::ApiResponse;
 use crate::address::Address;
@@ -124,13 +124,20 @@ impl Drop for Failover<'_> {
 
 /// Returns the agent's report of a fault of its own, which another agent may not have.
 fn unavailability(response: &ApiResponse) -> Option<Problem> {
-    let body = (response.status == StatusCode::SERVICE_UNAVAILABLE).then_some(&response.body)?;
+    let body = response.status.is_server_error().then_some(&response.body)?;
     let problem = serde_json::from_slice::<Problem>(body).ok()?;
-    matches!(problem.code.as_str(), "stopped" | "coordinator-unreachable").then_some(problem)
+    let is_local = match problem.code.as_str() {
+        "stopped" | "coordinator-unreachable" => true,
+        "disk-full" => problem.not_written,
+        _ => false,
+    };
+    is_local.then_some(problem)
 }
 
 #[cfg(test)]
 mod tests {
+    use hyper::StatusCode;
+
     use super::*;
 
     /// Runs a request against agents that behave as `agents` says, which must be all that it tries.
@@ -179,6 +186,8 @@ mod tests {
             ("POST /v1/channels/hunt/prod", "coordinator-unreachable-unwritten ok"),
             ("POST /v1/channels/hunt/prod", "stopped-unwritten coordinator-unreachable"),
             ("POST /v1/kills", "dies"),
+            ("POST /v1/kills", "disk-full-unwritten ok"),
+            ("PUT /v1/bundles", "disk-full"),
             ("GET /v1/events?consumer=a", "down"),
         ] {
             assert_eq!(run(&three(), request, agents).is_ok(), agents.ends_with("ok"), "{request}");

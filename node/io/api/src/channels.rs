@@ -256,6 +256,7 @@ fn to_problem(error: &ProposeError) -> Problem {
             let hint = error.hint().map(str::to_owned);
             return Problem { title, hint, not_written: false, ..to_problem(cause) };
         }
+        ProposeError::DiskFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk-full"),
         ProposeError::NoContent(_) => (StatusCode::GONE, "content-missing"),
         ProposeError::InUse(_) => (StatusCode::CONFLICT, "conflict"),
         ProposeError::Refused { .. }
@@ -272,7 +273,9 @@ fn to_problem(error: &ProposeError) -> Problem {
     let mut problem = Problem::of(status, code, "the channel was not changed");
     problem.hint = error.hint().map(str::to_owned);
     problem.needs_approval = matches!(error, ProposeError::Unapproved(_));
-    problem.not_written =
-        matches!(error, ProposeError::Unreachable { .. } | ProposeError::Stopped(_));
+    problem.not_written = matches!(
+        error,
+        ProposeError::Unreachable { .. } | ProposeError::DiskFull { .. } | ProposeError::Stopped(_)
+    );
     problem.detail(error.to_string())
 }

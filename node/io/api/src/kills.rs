@@ -107,10 +107,12 @@ fn to_problem(error: &KillError) -> Problem {
         KillError::Refused { .. } | KillError::TooManyNames => {
             (StatusCode::FORBIDDEN, "kill-refused")
         }
+        KillError::DiskFull { .. } => (StatusCode::INSUFFICIENT_STORAGE, "disk-full"),
         KillError::Superseded { .. } => (StatusCode::CONFLICT, "conflict"),
         KillError::Stopped(stopped) => return Problem::stopped(stopped),
     };
-    Problem::of(status, code, "the kill switch was not changed")
+    let not_written = matches!(error, KillError::DiskFull { .. });
+    Problem { not_written, ..Problem::of(status, code, "the kill switch was not changed") }
         .detail(error.to_string())
         .hint(error.hint())
 }

@@ -421,7 +421,8 @@ impl AgentHandle {
         let register = self.verifier().kill(&signed).map_err(|fault| refused(fault.to_string()))?;
         let record = Box::new(register.latest().clone());
         let kill = record.kill.clone();
-        self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
+        let space = self.store().check_record_space();
+        space.map_err(|full| KillError::DiskFull { reason: full.to_string() })?;
         self.request(|reply| Request::Kill { record, reply }).await??;
         Ok(kill)
     }

@@ -34,7 +34,8 @@ impl AgentHandle {
         expected: u64,
     ) -> Result<u64, ProposeError> {
         let refused = |reason: String| ProposeError::Refused { reason };
-        self.store().check_record_space().map_err(|full| refused(full.to_string()))?;
+        let space = self.store().check_record_space();
+        space.map_err(|full| ProposeError::DiskFull { reason: full.to_string() })?;
         let verifier = self.verifier();
         // Contact the coordinator before verifying, because it may have a newer key list. Malformed input is
         // rejected first.

@@ -344,6 +344,9 @@ pub enum ProposeError {
     /// The signature, chain or content is invalid.
     #[error("directive refused: {reason}")]
     Refused { reason: String },
+    /// This node has no space for the record. Nothing was written.
+    #[error("{reason}")]
+    DiskFull { reason: String },
     /// The directive would keep the version of an outdated record.
     #[error(transparent)]
     Behind(admission::Refusal),
@@ -376,6 +379,8 @@ pub enum ProposeError {
     #[error(transparent)]
     Unconfirmed(Box<ProposeError>),
 }
+
+const DISK_FULL_HINT: &str = "free space on that host, or point --addr at another node";
 
 impl From<CoordinatorError> for ProposeError {
     fn from(error: CoordinatorError) -> ProposeError {
@@ -417,6 +422,7 @@ impl ProposeError {
                 "check `cairn history` before you repeat it; a break-glass rollback does not need the \
                  coordinator: cairn rollback --channel CHANNEL --break-glass --reason TEXT",
             ),
+            ProposeError::DiskFull { .. } => Some(DISK_FULL_HINT),
             ProposeError::InUse(_) => Some("remove the channel from these agents' --channel first"),
             ProposeError::Unreachable { .. } | ProposeError::ReadOnly { .. } => Some(
                 "a break-glass rollback does not need the coordinator: \
@@ -433,6 +439,9 @@ pub enum KillError {
     /// The signature or content is invalid.
     #[error("kill switch record refused: {reason}")]
     Refused { reason: String },
+    /// This node has no space for the record. Nothing was written.
+    #[error("{reason}")]
+    DiskFull { reason: String },
     #[error(
         "the fleet has reached its limit of {} killed names, including those enabled again",
         cairn_gossip::notice::NOTICES_MAX
@@ -474,6 +483,7 @@ impl KillError {
             KillError::Refused { .. } => {
                 "sign it with an operator key of this cluster whose scope includes the channel"
             }
+            KillError::DiskFull { .. } => DISK_FULL_HINT,
             KillError::TooManyNames => {
                 "roll back, or release a version without the rule; names that were killed before still work"
             }
