@@ -272,7 +272,7 @@ async fn apply(
             operation.note(&format!("generation {} {effect}", goal.generation));
             if change.break_glass && change.freeze == Some(true) {
                 operation.note(&format!(
-                    "the channel is now frozen; `cairn rollout unfreeze --channel {}` unfreezes it",
+                    "the channel is now frozen; `cairn rollout unfreeze --channel {} --reason TEXT` unfreezes it",
                     goal.channel
                 ));
             }

@@ -236,7 +236,7 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
     preflight::check_key_list(&operation, &status, &target)?;
     let strategy =
         steps.map(|steps| Planner { strategy: steps, status: &status, seed: channel::seed() });
-    let flags = args.typed.without(&["channel", "from", "override"]);
+    let flags = args.typed.without(&["channel", "from", "override", "plan"]);
     let request = Release {
         planner: strategy,
         from: args.from.as_deref(),

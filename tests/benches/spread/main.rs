@@ -66,7 +66,7 @@ const BUDGETS: [(&str, &str); 12] = [
     ("one changed weight, command's CPU until the first node serves", "twice a rollback's"),
     ("rollback, command's CPU until the first node serves", ""),
     ("one changed weight, published and live, traffic per node", "4 KB"),
-    ("rollback, live everywhere, traffic per node", "12 KB"),
+    ("rollback, live everywhere, traffic per node", "8 KB"),
     ("rollback without a loss, slowest", ""),
     ("rollback after a tenth is lost, slowest", "twice that without a loss"),
 ];
