@@ -380,8 +380,6 @@ pub enum ProposeError {
     Unconfirmed(Box<ProposeError>),
 }
 
-const DISK_FULL_HINT: &str = "free space on that host, or point --addr at another node";
-
 impl From<CoordinatorError> for ProposeError {
     fn from(error: CoordinatorError) -> ProposeError {
         let reason = error.to_string();
