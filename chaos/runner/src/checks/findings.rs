@@ -10,7 +10,7 @@ use super::sample::Sample;
 use super::success::Decision;
 use crate::fault::Fault;
 use crate::game::{Kind as GameKind, Source};
-use crate::record::{Command, Ending, HEALTH_GRACE, Intent, Record};
+use crate::record::{Command, Ending, GameRun, HEALTH_GRACE, Intent, Record};
 use crate::scenario::Action;
 use crate::violation::Limit;
 
@@ -276,6 +276,7 @@ pub(crate) fn due(record: &Record, now: Duration) -> Vec<Problem> {
         {
             let kind = match fault.action {
                 Action::Fill { .. } | Action::HangDisk { .. } => Kind::Disk,
+                Action::Isolate { .. } if is_between_pods(record, fault.from) => continue,
                 Action::Kill { .. }
                 | Action::Pause { .. }
                 | Action::Isolate { .. }
@@ -303,6 +304,15 @@ pub(crate) fn due(record: &Record, now: Duration) -> Vec<Problem> {
         add(Kind::Timer, None, since, None, "no timer has fired".to_owned());
     }
     problems
+}
+
+/// Whether every pod has ended, and no new one has its rules yet. A controller that is cut off then loses no member, so
+/// its fleet looks like one that was scaled to zero.
+fn is_between_pods(record: &Record, at: Duration) -> bool {
+    let has_ended = |run: &GameRun| run.ended.is_some_and(|(ended, _)| ended <= at);
+    let mut joined = record.games.iter().filter(|run| run.last_use(at).is_some()).peekable();
+    joined.peek().is_some()
+        && joined.all(|run| record.layout.is_pod(run.place.host) && has_ended(run))
 }
 
 /// Whether the fleet has been healthy for so long that any finding at `now` is false.

@@ -496,6 +496,21 @@ fn a_problem_is_due_after_a_minute_and_until_it_ends() {
 }
 
 #[test]
+fn an_isolated_controller_has_a_problem_unless_every_pod_had_ended() {
+    let end = |run: &mut GameRun| run.ended = Some((s(5), Ending::Finished));
+    let one_left = || fleet().game(1, end);
+    for (record, is_due) in [
+        (one_left().in_pods(), true),
+        (one_left().game(2, end), true),
+        (one_left().game(2, end).in_pods(), false),
+    ] {
+        let record = record.fault("isolate", 0, 10, 100);
+        let due = findings::due(&record, s(80));
+        assert_eq!(due.iter().any(|one| one.kind == findings::Kind::Host), is_due, "{record}");
+    }
+}
+
+#[test]
 fn a_finding_needs_a_fitting_code_and_host() {
     let dead = || fleet().uses(1, 10, BAD).crash(1, 10);
     let stopped = || Record { last_firing: s(10), ..fleet() };
