@@ -40,3 +40,6 @@ jobs:
           cargo test --workspace --locked
       - if: matrix.part != 'default'
         run: cargo xtask verify ${{ matrix.part }}
+        env:
+          # In one unit, the optimised simulation takes less CPU time both to build and to run.
+          CARGO_PROFILE_SIM_CODEGEN_UNITS: 1

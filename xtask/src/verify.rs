@@ -16,7 +16,7 @@ pub(crate) const USAGE: &str = "\
 Usage: cargo xtask verify [PART]...
        cargo xtask verify --ci
 
-  --ci  every part except default and rustdoc, for use after `cargo test --workspace`; needs root
+  --ci  every part except default, sim and rustdoc, for use after `cargo test --workspace`; needs root
 
 Parts (default: all):
   lint        format, lock files, clippy, the linters of the other languages, and the book
@@ -89,13 +89,20 @@ pub(crate) fn verify(args: &[String]) -> Result<(), String> {
     outcomes.extend(joined.map_err(|_| "a thread panicked")?);
     outcomes.sort_by_key(|outcome| outcome.part);
     print_skipped(&skipped);
+    if args == ["--ci"] {
+        let is_sweep = |test: &&Test| Part::of(test) == Part::Sim && can_run(test);
+        let count = tests.iter().filter(is_sweep).count();
+        eprintln!(
+            "\nLeft to `cargo xtask verify sim`: {count} sweeps that need an optimised build."
+        );
+    }
     summarize(&outcomes)
 }
 
 fn parse(args: &[String]) -> Result<Vec<Part>, String> {
     let mut parts = Part::ALL.to_vec();
     if args == ["--ci"] {
-        parts.retain(|part| !matches!(part, Part::Default | Part::Rustdoc));
+        parts.retain(|part| !matches!(part, Part::Default | Part::Sim | Part::Rustdoc));
     } else if let Some(arg) = args.iter().find(|arg| !Part::ALL.map(Part::name).contains(arg)) {
         return Err(format!("`{arg}` is not a part of verify\n\n{USAGE}"));
     } else if !args.is_empty() {
@@ -345,10 +352,7 @@ mod tests {
             |line: &str| parse(&Vec::from_iter(line.split_whitespace().map(str::to_owned)));
         assert_eq!(parse_line(""), Ok(Part::ALL.to_vec()));
         assert_eq!(parse_line("chaos sim sim"), Ok(vec![Part::Sim, Part::Chaos]));
-        assert_eq!(
-            parse_line("--ci"),
-            parse_line("lint sim fleet languages kubernetes upgrade chaos")
-        );
+        assert_eq!(parse_line("--ci"), parse_line("lint fleet languages kubernetes upgrade chaos"));
         assert!(parse_line("sim helm").unwrap_err().starts_with("`helm` is not a part"));
         assert!(Part::ALL.iter().all(|part| USAGE.contains(&format!("\n  {} ", part.name()))));
     }
