@@ -152,10 +152,11 @@ impl<H: Host> TimerLoop<H> {
         if !self.is_leader {
             return true;
         }
-        let now = Monotonic::now();
         let Some(Snapshot { now_ms, views, restored_ms }) = self.host.snapshot().await else {
             return false;
         };
+        // Read after the wall clock. Otherwise a pause between them counts twice, and heartbeats lie in the future.
+        let now = Monotonic::now();
         let is_steady = now_ms.is_some_and(|now_ms| self.is_clock_steady((now, now_ms)));
         let (_, previous_ms) = std::mem::replace(&mut self.last_poll, (now, now_ms));
         let Some(now_ms) = now_ms else {

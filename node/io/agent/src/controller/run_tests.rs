@@ -38,6 +38,8 @@ struct FakeHost {
     now_ms: AtomicI64,
     /// Whether the clock disagrees with most peers.
     is_skewed: AtomicBool,
+    /// The time that the next snapshot takes.
+    stall: Mutex<Duration>,
     actions: mpsc::UnboundedSender<Action>,
     campaign: Mutex<Option<mpsc::UnboundedReceiver<Leadership>>>,
     changes: Mutex<Option<mpsc::UnboundedReceiver<()>>>,
@@ -71,7 +73,14 @@ impl Host for FakeHost {
         let views = vec![View { channel, versions, held_from_ms: None, handled_ms }];
         let is_in_sync = !self.is_skewed.load(Ordering::SeqCst);
         let now_ms = is_in_sync.then(|| self.now_ms.load(Ordering::SeqCst));
-        async move { Some(Snapshot { now_ms, views, restored_ms: None }) }.boxed()
+        let stall = std::mem::take(&mut *self.stall.lock().unwrap());
+        async move {
+            if !stall.is_zero() {
+                tokio::time::sleep(stall).await;
+            }
+            Some(Snapshot { now_ms, views, restored_ms: None })
+        }
+        .boxed()
     }
 
     fn clear_cache(&self) {}
@@ -206,6 +215,7 @@ impl Harness {
         let host = Arc::new(FakeHost {
             now_ms: AtomicI64::new(START + seconds * 1_000),
             is_skewed: AtomicBool::new(false),
+            stall: Mutex::default(),
             actions: sender,
             campaign: Mutex::new(Some(campaign)),
             changes: Mutex::new(Some(changes)),
@@ -377,6 +387,15 @@ async fn clock_correction_neither_stalls_nor_repeats_timers() {
     assert_eq!(leader.advance_to(10).await, [0; 0]);
     assert_eq!(leader.advance_to(12).await, [11, 12]);
     assert_eq!(leader.advance_to(3_606).await, [3_606]);
+}
+
+#[tokio::test]
+async fn a_pause_within_a_poll_skips_no_later_instant() {
+    let mut leader = ManualLoop::elected(Harness::prepare(Missed::Latest, 0), 50);
+    assert_eq!(leader.advance_to(51).await, [51]);
+    *leader.harness.host.stall.lock().unwrap() = Duration::from_secs(6);
+    assert_eq!(leader.advance_to(58).await, [58]);
+    assert_eq!(leader.advance_to(59).await, [59]);
 }
 
 /// A host with a dead RTC battery leads before NTP sets its clock. The keys of earlier instants have expired.
