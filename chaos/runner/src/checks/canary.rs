@@ -12,7 +12,7 @@ use super::{Coverage, Judged};
 use crate::fault::Fault;
 use crate::game::program::CLEANUP;
 use crate::game::{Game, Harm, Kind, Source, Version};
-use crate::record::{Command, Ending, GameRun, HEALTH_GRACE, Intent, RECOVERY, Record};
+use crate::record::{Command, Ending, GameRun, HEALTH_GRACE, Intent, Place, RECOVERY, Record};
 use crate::scenario::{Action, CANARY_STEP, StagedOptions};
 use crate::violation::Finding;
 
@@ -22,6 +22,8 @@ const REPORT_DELAY: Duration = Duration::from_secs(2);
 const CHANCE_MAX: f64 = 0.005;
 /// A host that is cut off for longer is lost.
 const OUTAGE_MAX: Duration = Duration::from_secs(65);
+/// One-way trips until a new connection delivers a message: two each for TCP and TLS, and its own.
+const HANDSHAKE_TRIPS: u32 = 5;
 
 /// A staged rollout's class, from game records and faults. From `LostCanary` on, its version is harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -198,9 +200,30 @@ impl Rollout<'_> {
                 fault.hosts.len() == 1 && !drained.is_empty() && drained.iter().all(is_orderly);
             return fault.hosts.contains(&host) && !is_planned;
         }
+        if let Action::Cut { .. } = fault.action {
+            return self.loses_goodbye(fault, host);
+        }
         let silence = fault.to - fault.from;
         let is_lasting = silence > OUTAGE_MAX || silence + RECOVERY >= self.staged.deadline;
         fault.disables(host) || is_lasting && self.record.takes_down(fault, host)
+    }
+
+    /// Whether a distant pod ends while its connections to the controller are cut faster than it can open one. The
+    /// controller then sees exactly what it sees of a sidecar that has crashed.
+    fn loses_goodbye(&self, fault: &Fault, host: u8) -> bool {
+        let Rollout { record, command, .. } = self;
+        let Action::Cut { every, .. } = fault.action else { return false };
+        let uplinks = record.topology.uplinks.iter().filter(|uplink| uplink.is_crossed(0, host));
+        let delay: Duration = uplinks.map(|uplink| uplink.delay).sum();
+        let ends = |run: &GameRun| {
+            run.place == Place { host, game: 0 }
+                && (fault.from..fault.to.min(command.ended)).contains(&run.played_until())
+        };
+        record.layout.is_pod(host)
+            && (fault.hosts.contains(&0) || fault.hosts.contains(&host))
+            && !every.is_zero()
+            && every <= delay * HANDSHAKE_TRIPS
+            && record.games.iter().any(ends)
     }
 
     /// Returns the hosts that may have been canaries during a fault, or while nodes recovered from it.

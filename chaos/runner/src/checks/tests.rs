@@ -9,7 +9,7 @@ use super::{Coverage, success};
 use crate::deployment::{Deployment, Layout};
 use crate::fault::Fault;
 use crate::game::{Game, Harm, Source, Use, Version};
-use crate::network::Topology;
+use crate::network::{Topology, Uplink};
 use crate::record::{Command, Ending, GameRun, Intent, Mistake, Place, Record};
 use crate::scenario::{Action, StagedOptions};
 use crate::violation::Finding;
@@ -316,6 +316,15 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
     let drained = |ending| {
         fails().fault("drain", 1, 105, 125).game(1, |run| run.ended = Some((s(105), ending)))
     };
+    let cut = |delay_ms, pod_ends| {
+        let ended = Some((s(pod_ends), Ending::Finished));
+        let mut record = fails().in_pods().fault("cut", 0, 105, 125);
+        record.faults[0].action =
+            serde_json::from_str(r#"{"do": "cut", "hosts": "all", "every": "500ms"}"#).unwrap();
+        let (hosts, delay) = ([1].into(), Duration::from_millis(delay_ms));
+        record.topology.uplinks.push(Uplink { hosts, delay, ..Uplink::default() });
+        record.game(1, |run| run.ended = ended)
+    };
     let in_percent = || fails().staged(|staged| staged.steps = "50%,100%".to_owned());
     let held_with_probe = || {
         let record =
@@ -359,6 +368,9 @@ fn rollouts_are_judged_by_the_harm_that_games_recorded() {
         (fails().partition([&[0, 1], &[2]]), (Harmless, RolledBack), "C9.false_rollback"),
         (drained(Ending::Finished), (Harmless, RolledBack), "C9.false_rollback"),
         (drained(Ending::Shutdown), (LostCanary, RolledBack), "lost-canary"),
+        (cut(125, 110), (LostCanary, RolledBack), "lost-canary"),
+        (cut(20, 110), (Harmless, RolledBack), "C9.false_rollback"),
+        (cut(125, 104), (Harmless, RolledBack), "C9.false_rollback"),
         (in_percent().fault("kill", 1, 108, 125), (LostCanary, RolledBack), "lost-canary"),
         (in_percent().fault("kill", 2, 108, 125), (Harmless, RolledBack), "C9.false_rollback"),
         (crashing(2), (Harmful, Completed), "small-sample"),

@@ -35,7 +35,7 @@ pub(crate) struct Topology {
 }
 
 impl Uplink {
-    fn is_crossed(&self, from: u8, to: u8) -> bool {
+    pub(crate) fn is_crossed(&self, from: u8, to: u8) -> bool {
         self.hosts.contains(&from) != self.hosts.contains(&to)
     }
 
