@@ -10,7 +10,7 @@ use cairn_client::compare::{self, Downloads};
 use cairn_control::admission::approval::enforcement;
 use cairn_control::command::breaking::{self, Break};
 use cairn_control::command::uses::{Assessment, Strictness};
-use cairn_control::command::{Release, line, lockout, quarantine};
+use cairn_control::command::{line, lockout, quarantine};
 use cairn_gossip::BundleRef;
 use cairn_ruleset::contents::Contents;
 use cairn_types::channels::Channel;
@@ -91,28 +91,29 @@ pub(super) fn check_key_list(
 }
 
 /// Refuses a version that would undo a rollback or a release. One `--override` lifts both refusals, so both are named.
+/// The refusal repeats `command`.
 ///
 /// # Errors
 /// As [`check_quarantine`], and exit code 7 for an outdated checkout.
 pub(super) async fn check_content(
     downloads: &Downloads<'_>,
     current: &Channel,
-    request: &Release<'_>,
-    revision: Option<&str>,
+    (target, revision): (&BundleRef, Option<&str>),
+    overrides: bool,
+    command: &str,
 ) -> Result<(), Failure> {
-    if request.overrides {
+    if overrides {
         return Ok(());
     }
-    let (target, command) = (&request.target, request.command(current));
-    let quarantine = check_quarantine(downloads, current, target, false, &command).await;
+    let quarantine = check_quarantine(downloads, current, target, false, command).await;
     match (quarantine, outdated::find(downloads, current, target, revision).await) {
         (Err(refusal), Ok(Some(undone))) => {
             Err(Failure { message: format!("{}; {undone}", refusal.message), ..refusal })
         }
         (Err(failure), _) | (_, Err(failure)) => Err(failure),
         (Ok(()), Ok(Some(undone))) => Err(Failure::new(Exit::Conflict, undone).hint(format!(
-            "nothing was changed; merge that commit, and publish again; {}",
-            request.override_hint(current)
+            "nothing was changed; merge that commit, and publish again; \
+             to deploy it anyway: {command} --override"
         ))),
         (Ok(()), Ok(None)) => Ok(()),
     }

@@ -123,7 +123,9 @@ pub async fn run(args: &Args, format: Format) -> Result<Exit, Failure> {
         let named = ["rollback", "--channel", &current.channel, "--to", version].map(str::to_owned);
         let command = sanitize(&shell_command(&[&named[..], flags].concat())).into_owned();
         let (downloads, is_exempt) = (Downloads::new(client, []), overrides || break_glass);
-        preflight::check_quarantine(&downloads, current, &target, is_exempt, &command).await?;
+        let content = (&target, None);
+        Box::pin(preflight::check_content(&downloads, current, content, is_exempt, &command))
+            .await?;
         output::note(&format!(
             "warning: {version} is not an earlier version of {}, so this is a move forward; \
              unlike `cairn rollout`, it quarantines the live version",

@@ -269,7 +269,9 @@ async fn release(args: &Args, format: Format, audience: Audience) -> Result<Exit
     if args.plan {
         show_plan(&operation, &target, planned.as_ref(), format).await?;
     }
-    Box::pin(preflight::check_content(&downloads, &checked, &request, revision.as_deref())).await?;
+    let (content, command) = ((&target, revision.as_deref()), request.command(&checked));
+    Box::pin(preflight::check_content(&downloads, &checked, content, request.overrides, &command))
+        .await?;
     // The comparison delays the release only if it can refuse it.
     let summary = if is_guarded || args.plan { check().await? } else { None };
     let has_baseline = breaking::baseline(&checked, &target, is_staged).is_some();

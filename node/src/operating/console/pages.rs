@@ -21,9 +21,10 @@ use cairn_console::page::subpage;
 use cairn_console::poller::{CachedView, ChannelQuery, Poller};
 use cairn_console::site::{self, Site, error_page, security_headers};
 use cairn_console::view::View;
-use cairn_control::command;
 use cairn_control::command::guard::Snapshot;
-use cairn_types::channels::Channel;
+use cairn_control::command::{self, Release};
+use cairn_gossip::BundleRef;
+use cairn_types::channels::{Channel, History};
 use cairn_types::clock::wall_ms;
 use cairn_types::exit::Exit;
 use cairn_types::failure::Failure;
@@ -307,6 +308,7 @@ impl Console {
         };
         let (downloads, revision) = (Downloads::new(&client, []), published.authorship.revision);
         let found = [
+            undone_by_override(&client, current, &new).await,
             Box::pin(compare::brought_back(&downloads, current, &new)).await,
             outdated::find(&downloads, current, &new, revision.as_deref()).await,
         ];
@@ -425,4 +427,21 @@ async fn unreleased(
     let reviews: Vec<_> = changes.zip(previews).collect();
     let body = cairn_console::pending::page(&current, &versions, &reviews, wall_ms());
     Html(subpage("Unreleased versions – Cairn", "", false, &body)).into_response()
+}
+
+/// Describes the later change that the release of a quarantined version would undo. The form names the live version, so
+/// its command does not refuse that.
+async fn undone_by_override(
+    client: &Client,
+    current: &Channel,
+    target: &BundleRef,
+) -> Result<Option<String>, Failure> {
+    if current.quarantined.iter().all(|one| one.digest != target.digest) {
+        return Ok(None);
+    }
+    let path = format!("/v1/channels/{}/history", current.channel);
+    let History { generations, .. } = client.read(&path).await?;
+    let release =
+        Release { overrides: true, history: &generations, ..Release::new(target.clone()) };
+    Ok(release.change(current).err().map(|failure| failure.message))
 }

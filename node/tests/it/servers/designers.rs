@@ -238,6 +238,7 @@ fn an_outdated_checkout_or_an_old_job_undoes_no_release() {
     outdated.fails(7, "", &refusal);
     bob.git.ok("fetch");
     outdated.fails(7, "--from 1.0.2 --plan", &refusal);
+    bob.cli.dir(&bob.rules).fails(7, "rollback --to 1.1.0 --reason forward", &refusal);
     // Outside the repository, Git cannot tell.
     outdated.dir(home).run("--plan").exits(0).prints(&["reverts 1.0.1"]);
     let console = bob.cli.spawn("console --port 0");
@@ -293,6 +294,8 @@ fn an_outdated_checkout_or_an_old_job_undoes_no_release() {
     bob.cli.ok("rollout pause --reason doubts");
     backport.ok("");
     backport.ok("");
+    let form = Browser::open(&console).get("/do/release?channel=hunt/prod&version=1.1.7");
+    contains(&form, &["was rolled back", "would undo the release of 0.9.0 by bob"]);
 
     // Each refusal prints a command that works, with the same steps.
     let refusal = first.stderr(7, "");
