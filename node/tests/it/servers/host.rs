@@ -276,7 +276,10 @@ fn a_kill_and_a_rollback_reach_a_host_with_a_full_disk() {
     assert!(pays().contains("{\"coins\":9}"), "{}", pays());
     let output = first.run("status --check").exits(3).text();
     assert!(output.contains("has a FULL DISK"), "{output}");
-    first.run("kill pay --reason full --timeout 30s").ok();
+    // The full node cannot record a change, so the command goes on to the next address.
+    let (full, kill) = (&second.server.api, "kill pay --reason full --timeout 30s --addr");
+    first.run(&format!("{kill} {full}")).exits(1);
+    first.run(&format!("{kill} {full},{}", first.server.api)).ok();
     assert!(!pays().contains("coins"), "{}", pays());
 
     // Writes resume once space is freed.
