@@ -20,7 +20,6 @@ use crate::mailbox::{Mailbox, Ready};
 use crate::map::GenerationWord;
 use crate::overdue::Overdue;
 use crate::permissions::{self, FileKind};
-use crate::report::Loaded;
 use crate::reporter::{self, Reporter};
 use crate::{Error, Evaluator, ImageBytes, Result, Version, channels, exit, fault, kills};
 
@@ -178,12 +177,7 @@ impl Follower {
     pub(crate) fn report_loaded(&self) {
         if let Some(live) = &self.live {
             let fault = self.fault.as_ref().map(|fault| fault.text.as_str());
-            lock(&self.reporter).set_loaded(Loaded::new(
-                live.digest,
-                live.kills(),
-                live.scope(),
-                fault,
-            ));
+            lock(&self.reporter).set_loaded(live, fault);
         }
     }
 

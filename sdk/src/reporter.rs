@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use cairn_merkle::Digest;
 
-use crate::Version;
 use crate::fork::{self, Connection};
 use crate::meter::{Meter, Since};
 use crate::platform::{LocalStream, Reserve};
@@ -18,6 +17,7 @@ use crate::progress::requests::Requests;
 use crate::report::{
     Activity, Batch, Count, Game, Loaded, PINS_MAX, Report, TEXT_CHARS_MAX, with_address,
 };
+use crate::{Kills, Version};
 
 /// The time between two reports.
 pub(crate) const PERIOD: Duration = Duration::from_millis(500);
@@ -51,6 +51,9 @@ pub(crate) struct Reporter {
     /// The game and its alarm, without a batch.
     state: Report,
     loaded: Option<Loaded>,
+    /// The kill switches that the game uses, and those that it gets with its next tick.
+    kills: Kills,
+    loaded_kills: Kills,
     /// The number of readers, including pins, that have raised the alarm.
     alarms_count: u64,
     /// The pinned versions, most recently pinned last, each with a token that its pins hold.
@@ -112,6 +115,8 @@ impl Reporter {
             is_sampling: matches!(&*setting, "" | "all"),
             state: Report { game, ..Report::default() },
             loaded: None,
+            kills: Kills::default(),
+            loaded_kills: Kills::default(),
             is_changed: true,
             meters: Vec::new(),
             reports_count: 0,
@@ -154,6 +159,7 @@ impl Reporter {
 
     /// Records that the game switched to `version`, and clears any alarm for another version.
     pub(crate) fn set_version(&mut self, version: &Version) {
+        self.kills = version.kills().clone();
         let Report { game, alarm, .. } = &mut self.state;
         self.is_changed |= game.digest != version.digest;
         (game.digest, game.version) = (version.digest, version.version.clone());
@@ -163,7 +169,9 @@ impl Reporter {
     }
 
     /// Reports a change at once, because a command may be waiting for it.
-    pub(crate) fn set_loaded(&mut self, loaded: Loaded) {
+    pub(crate) fn set_loaded(&mut self, version: &Version, fault: Option<&str>) {
+        let loaded = Loaded::new(version.digest, version.kills(), version.scope(), fault);
+        self.loaded_kills = version.kills().clone();
         if self.loaded.as_ref() != Some(&loaded) {
             (self.loaded, self.is_changed) = (Some(loaded), true);
             self.report();
@@ -259,7 +267,10 @@ impl Reporter {
             is_used
         });
         let digest = self.state.game.digest;
-        let is_outdated = self.loaded.as_ref().is_some_and(|loaded| loaded.version != digest);
+        // Evaluators learn of a killed rule without a tick, but parameters keep their overrides.
+        let is_outdated = self.loaded.as_ref().is_some_and(|loaded| {
+            loaded.version != digest || self.loaded_kills.params().ne(self.kills.params())
+        });
         // A pin keeps its version on purpose.
         let must_update =
             is_outdated && self.pins.is_empty() && !self.progress.follows_streams.load(Relaxed);

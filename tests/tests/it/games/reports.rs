@@ -84,6 +84,27 @@ async fn rollback_and_kill_wait_for_a_stream_and_a_hung_game_but_not_for_an_idle
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_that_does_not_update_holds_the_kill_of_an_override_but_not_of_a_rule()
+-> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_baseline(&[]).await?;
+    let sale = "param \"price\" {\n type = int(1, 9)\n default = 5\n override {\n \
+                from = \"2020-01-01T00:00:00Z\"\n value = 1\n }\n}\nloot_table";
+    publish(&cluster, "2.0.0", &[("loot_table", sale)]).await?;
+    cluster.release(PROD, "2.0.0").await?;
+    let (cli, mut game) = (cluster.cli(0)?, Game::connect(&cluster, 0)?);
+    let mut stream = game.0.request();
+    stream.set_long_lived();
+    await_games(&cluster, 0, true).await?;
+
+    cli.ok("kill loot --reason test").await?;
+    let mut waiting = cli.spawn("kill --param price --reason test --timeout 120s")?;
+    waiting.until_stderr("only streams are open, with the earlier overrides").await?;
+    game.await_state("2.0.0", &["loot", "overrides:price"]).await?;
+    waiting.exits(exit::OK).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn garbage_closes_connection_and_label_cardinality_is_bounded() -> Result<()> {
     let _slot = slot::take();
     let cluster = cluster_with_baseline(&[]).await?;

@@ -39,6 +39,10 @@ impl Loading {
         let unconfirmed = |one: &ReaderState| match one.lacks_kills {
             true if is_awaited(one) => Some("not confirmed yet".to_owned()),
             true if is_hung(one) => Some("hung".to_owned()),
+            // It has the live version, so it can only have missed a change of the overrides.
+            _ if one.is_stalled && one.held_version.is_none() => {
+                Some("only streams are open, with the earlier overrides".to_owned())
+            }
             _ => None,
         };
         let stuck = |one: &ReaderState| match one.held_version.as_ref()? {
@@ -103,11 +107,13 @@ mod tests {
     #[test]
     fn a_game_that_holds_another_version_is_stuck_if_it_is_hung_or_stalled() {
         let (brief, long) = (SILENCE_TIMEOUT / 2, SILENCE_TIMEOUT);
+        let stalled = "w: only streams are open, with the earlier overrides";
         for (held, quiet_for, is_stalled, lacks_kills, expected) in [
             (Some("2.0.0"), brief, false, true, (None, None)),
             (Some("2.0.0"), long, false, false, (Some("w: hung on 2.0.0"), None)),
             (Some("2.0.0"), brief, true, false, (Some("w: only streams are open, on 2.0.0"), None)),
-            (None, long, true, false, (None, None)),
+            (None, long, false, false, (None, None)),
+            (None, brief, true, false, (None, Some(stalled))),
             (None, long, false, true, (None, Some("w: hung"))),
         ] {
             let one = ReaderState {
