@@ -228,7 +228,14 @@ fn the_same_seed_gives_the_same_trace() {
 #[test]
 #[ignore = "slow: a search for each defect"]
 fn every_seeded_defect_is_detected() {
-    BUGS.iter().for_each(assert_detected);
+    BUGS.iter().filter(|defect| defect.bug != Bug::BelieveVerdicts).for_each(assert_detected);
+}
+
+/// About one seed in a hundred shows it. In CI, a script in `sim::control::script` detects it.
+#[test]
+#[ignore = "long: a search among hundreds of seeds"]
+fn believed_verdicts_are_detected() {
+    BUGS.iter().filter(|defect| defect.bug == Bug::BelieveVerdicts).for_each(assert_detected);
 }
 
 /// The searches above use etcd. This shows that the checkers also see an embedded controller's state.

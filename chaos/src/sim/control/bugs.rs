@@ -402,7 +402,7 @@ pub const BUGS: [SeededDefect; 52] = [
         Bug::BelieveVerdicts,
         "believe-verdicts",
         "C9",
-        0,
+        162,
         "a host that returns from isolation is believed that the others are down",
     ),
     defect(

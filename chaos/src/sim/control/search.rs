@@ -6,9 +6,6 @@
 
 use std::time::Duration;
 
-use cairn_control::command::plan;
-use cairn_gossip::Step;
-
 use super::cluster::Cluster;
 use super::faults::Fault;
 use super::helm::Release;
@@ -96,14 +93,7 @@ impl Cluster {
             Bug::WaitForever | Bug::CanaryNotReplaced | Bug::PassWithoutTraffic => {
                 (workload.interference_percent, workload.bridges_percent) = (0, 0);
             }
-            Bug::BelieveVerdicts => {
-                // A false verdict only shows on a canary, so nearly every host is one for most of the run.
-                let steps = vec![Step::BasisPoints(9_900)];
-                workload.strategy = plan::strategy(steps, Duration::from_secs(150)).ok();
-                (workload.interference_percent, workload.bridges_percent) = (0, 0);
-                self.controllers_percent = 100;
-            }
-            Bug::LeadWithoutDisk => {
+            Bug::BelieveVerdicts | Bug::LeadWithoutDisk => {
                 (workload.interference_percent, workload.bridges_percent) = (0, 0);
                 self.controllers_percent = 100;
             }

@@ -46,8 +46,6 @@ pub(super) struct Workload {
     pub(super) unfreezes_percent: u64,
     /// The flaw of every version that is released, instead of a random one.
     pub(super) flaw: Option<Flaw>,
-    /// The strategy of every staged rollout, instead of a random one.
-    pub(super) strategy: Option<RolloutStrategy>,
     /// Whether new versions are strict. Beside older agents they are not, and only then does a bridge write format 3.
     pub(super) has_strict_versions: bool,
     /// No commands start before this time.
@@ -67,7 +65,6 @@ impl Workload {
             follow_ups_percent: 0,
             unfreezes_percent: 60,
             flaw: None,
-            strategy: None,
             has_strict_versions: true,
             has_metric_gates: true,
             paused_until: Time::ZERO,
@@ -266,9 +263,6 @@ impl Cluster {
     }
 
     pub(super) fn strategy(&mut self) -> Option<RolloutStrategy> {
-        if let Some(strategy) = &self.workload.strategy {
-            return Some(strategy.clone());
-        }
         let mut steps = vec![match self.rng.below(6) {
             0 => Step::Zone(self.pick(&ZONES)?.to_owned()),
             1 => Step::Label(LABEL.to_owned()),
