@@ -339,7 +339,11 @@ pub(crate) fn lone_hung_disk(record: &Record, from: Duration, to: Duration) -> O
 
 /// Returns the end of the last fault that stopped a host's agent, which is [`Duration::MAX`] while it lasts.
 pub(super) fn last_absence(record: &Record, host: u8) -> Duration {
-    let stops_agent = |fault: &&Fault| match fault.action {
+    absence_ends(record, host).max().unwrap_or_default()
+}
+
+pub(super) fn absence_ends(record: &Record, host: u8) -> impl Iterator<Item = Duration> {
+    let stops_agent = move |fault: &&Fault| match fault.action {
         Action::Move => true,
         Action::Deploy { .. } => record.layout.is_pod(host) && fault.hosts.contains(&host),
         Action::Kill { .. }
@@ -352,7 +356,7 @@ pub(super) fn last_absence(record: &Record, host: u8) -> Duration {
         | Action::Upgrade { .. } => fault.hosts.contains(&host),
         _ => false,
     };
-    record.faults.iter().filter(stops_agent).map(|fault| fault.to).max().unwrap_or_default()
+    record.faults.iter().filter(stops_agent).map(|fault| fault.to)
 }
 
 /// Like [`last_absence`], but also counts the faults that cut the host off.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::canary::{Rollout, Truth};
-use super::findings::{CHANCE_MAX, DEADLINE, last_absence};
+use super::findings::{CHANCE_MAX, DEADLINE, absence_ends, last_absence};
 use super::sample::Sample;
 use super::success::SLACK;
 use crate::fault::Fault;
@@ -254,8 +254,15 @@ fn is_silent_pod(record: &Record, case: Case<'_>) -> bool {
     };
     let faults = || record.faults_in(at, at);
     let mut pods = record.layout.controllers()..record.layout.hosts;
+    // A controller stores no names of sidecars, so one that has started during the silence has never heard of it.
+    let is_forgotten = |fault: &Fault| {
+        let has_started =
+            |one| absence_ends(record, one).any(|end| (fault.from..=at).contains(&end));
+        fault.to.min(at) >= fault.from + DEADLINE
+            || (0..record.layout.controllers()).all(has_started)
+    };
     record.layout.is_pod(host)
-        && faults().any(|fault| silences(fault, host) && fault.to.min(at) >= fault.from + DEADLINE)
+        && faults().any(|fault| silences(fault, host) && is_forgotten(fault))
         && pods.any(|pod| !faults().any(|fault| silences(fault, pod)))
 }
 
