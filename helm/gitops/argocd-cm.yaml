@@ -23,7 +23,4 @@ data:
     elseif holds("Stalled") then
       health = "Degraded"
     end
-    if holds("VersionHidden") and health ~= "Degraded" then
-      return {status = "Suspended", message = "VersionHidden: " .. conditions["VersionHidden"].message}
-    end
     return {status = health, message = ready.reason .. ": " .. ready.message}

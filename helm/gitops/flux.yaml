@@ -31,7 +31,7 @@ spec:
   waitStrategy:
     name: poller
   upgrade:
-    # Cairn rolls back a failed canary itself, and does not release a quarantined version on a retry.
+    # Cairn rolls back a failed canary itself, and does not release that version on a retry.
     # The feature gate DefaultToRetryOnFailure overrides `retries`.
     remediation:
       retries: 0

@@ -1,6 +1,7 @@
 //! C10: a rollback only moves to an earlier version in the channel's history, unless an operator names its
 //! target, and a retry moves no further. A frozen channel can only roll back. A rollout that its source no
-//! longer requests does not advance. A Helm rollback by one revision undoes that revision's release.
+//! longer requests does not advance. A Helm rollback by one revision undoes that revision's release, and no
+//! chart brings back a version that the hosts have left.
 //!
 //! A command that would undo a rollback, a later release or a canary is refused unless its flags ask for that. A
 //! command that undoes nothing is not refused.
@@ -81,6 +82,7 @@ fn invalid_change(timeline: &Timeline, parent: &Write, write: &Write) -> Option<
     let skips = parent.line.after(target).any(|one| *one != previous && !is_quarantined(old, one));
     let mut recent =
         timeline.revisions.iter().rev().skip_while(|one| one.at > write.at).take(IN_FLIGHT_MAX);
+    let is_pinned = recent.clone().any(|one| one.version == Some(target) && one.is_override);
     let is_named = recent.any(|one| one.version == Some(target));
     Some(match write.purpose {
         _ if old.freeze && !is_earlier => "a frozen channel may only roll back",
@@ -90,6 +92,9 @@ fn invalid_change(timeline: &Timeline, parent: &Write, write: &Write) -> Option<
         }
         Purpose::Apply if !is_named && (!is_earlier || skips) => {
             "no revision names that version, and it is not the last good one"
+        }
+        Purpose::Apply if !is_earlier && !is_pinned && is_left(timeline, parent, target) => {
+            "the hosts have left that version"
         }
         Purpose::Rollback { .. } | Purpose::Withdraw if !is_earlier => "the target is not older",
         Purpose::Rollback { .. } | Purpose::Withdraw if skips => "that skips a good version",
@@ -102,6 +107,19 @@ fn invalid_change(timeline: &Timeline, parent: &Write, write: &Write) -> Option<
         Purpose::Withdraw if is_quarantined(new, &previous) => "a withdrawal must not quarantine",
         _ => return None,
     })
+}
+
+/// Whether a version outside the line was the target before, other than in a rollout that has just ended as inconclusive.
+fn is_left(timeline: &Timeline, parent: &Write, version: Digest) -> bool {
+    let past = Vec::from_iter(timeline.ancestry(parent));
+    let latest =
+        past.array_windows().find(|[new, old]| new.directive.target != old.directive.target);
+    let is_inconclusive = latest.is_some_and(|[new, old]| {
+        matches!(new.writer, Writer::Controller(_))
+            && old.directive.target.digest == version
+            && !is_quarantined(&new.directive, &version)
+    });
+    !is_inconclusive && past.iter().any(|one| one.directive.target.digest == version)
 }
 
 /// Whether the same command has already rolled back since the last release.

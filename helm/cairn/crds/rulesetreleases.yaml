@@ -131,6 +131,8 @@ spec:
             status:
               description: Written by the bridge.
               type: object
+              # A bridge of the previous release writes further fields, here and in each of the specs.
+              x-kubernetes-preserve-unknown-fields: true
               # Keeps clients that wait from treating an unreconciled object as ready.
               default:
                 observedGeneration: -1
@@ -152,10 +154,11 @@ spec:
                   description: The version that this object requests.
                   type: string
                 specs:
-                  description: The last ten specs and what each changed, latest first. A Helm rollback undoes the last one's release.
+                  description: Up to ten recent specs, latest first. They show which versions are earlier than the live one.
                   type: array
                   items:
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                     properties:
                       generation: {type: integer, format: int64}
                       channel: {type: string}
@@ -176,57 +179,9 @@ spec:
                             description: Whether spec.version has changed since this override was set.
                             type: boolean
                       seenAt:
-                        description: The channel's generation when a bridge first compared it with the spec.
+                        description: The channel's generation when a bridge first compared it with this spec or a later one.
                         type: integer
                         format: int64
-                      helmRollback:
-                        description: Whether `helm rollback` is known to have applied the spec.
-                        type: boolean
-                      afterFailure:
-                        description: Whether Helm has restored the version in place of a spec that was not Ready.
-                        type: boolean
-                      wentLive:
-                        description: Whether the spec's own version was fully rolled out.
-                        type: boolean
-                      change:
-                        description: The spec's latest change of the channel's version. Absent if it changed nothing.
-                        type: object
-                        properties:
-                          kind:
-                            description: Either release or rollback.
-                            type: string
-                          before:
-                            description: The channel's version before the change.
-                            type: string
-                          replaced:
-                            description: Whether the channel's version has changed again since.
-                            type: boolean
-                helmRevision:
-                  description: The annotation cairn.rules/helm-revision, as last seen.
-                  type: integer
-                  format: int64
-                highestHelmRevision:
-                  description: The highest value that the annotation has had since the revisions were last counted from 1.
-                  type: integer
-                  format: int64
-                firstHelmRevision:
-                  description: The annotation's value when the object was created, unless that is 1.
-                  type: integer
-                  format: int64
-                helmRevisionOne:
-                  description: The generation and spec.version that Helm's revision 1 has rendered, and whether counting restarted there.
-                  type: object
-                  properties:
-                    generation: {type: integer, format: int64}
-                    version: {type: string}
-                    restarted: {type: boolean}
-                idleHelmRollback:
-                  description: Whether Helm's last command was a rollback between two revisions of one version.
-                  type: boolean
-                recentVersions:
-                  description: The last three versions that this object has named, latest first.
-                  type: array
-                  items: {type: string}
                 active:
                   description: The number of nodes that serve it.
                   type: integer

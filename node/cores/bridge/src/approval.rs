@@ -23,7 +23,8 @@ pub fn refusal(failure: Failure, current: &Channel, change: &Change, may_break: 
         RolloutStrategy { steps, bake_ms, gates, paused, limits }
     });
     let switch = may_break.then_some("--allow-breaking");
-    let command = command(&change.target.version, current, strategy.as_ref(), switch);
+    let was_live = line::was_live(current, &[], &change.target.digest);
+    let command = command(&change.target.version, current, strategy.as_ref(), switch, was_live);
     let fix = format!("a second operator approves it with `{command} --reason TEXT`");
     Report::stalled("Refused", format!("{}; {fix}", failure.message))
 }
@@ -35,7 +36,7 @@ pub(super) fn release_command(
     is_quarantined: bool,
 ) -> String {
     let strategy = request.strategy.as_ref().and_then(|strategy| strategy.as_ref().ok());
-    command(&request.version, current, strategy, is_quarantined.then_some("--override"))
+    command(&request.version, current, strategy, is_quarantined.then_some("--override"), true)
 }
 
 fn command(
@@ -43,13 +44,13 @@ fn command(
     current: &Channel,
     strategy: Option<&RolloutStrategy>,
     switch: Option<&str>,
+    names_live: bool,
 ) -> String {
     let mut args =
         vec!["rollout".to_owned(), version.to_owned(), format!("--channel={}", current.channel)];
     args.extend(strategy.into_iter().flat_map(flags));
     args.extend(switch.map(str::to_owned));
-    let mut earlier = current.versions.iter().chain(&current.line);
-    if earlier.any(|one| one.version == version && line::was_live(current, &[], &one.digest)) {
+    if names_live {
         args.extend(current.version.iter().map(|live| format!("--from={live}")));
     }
     shell_command(&args)

@@ -8,12 +8,12 @@ use super::{Ledger, Report, Request, Site, is_manual};
 
 /// The uptime from which an agent is assumed to have caught up with the fleet. It is a guess, several times the
 /// join timeout. Until then, [`Attempt`] compares clocks instead of generations.
-const CAUGHT_UP_MS: u64 = 10_000;
+pub(super) const CAUGHT_UP_MS: u64 = 10_000;
 
 /// One bridge's attempt to apply a request.
 ///
 /// A request is *queued* until it is *handled*: recorded in the channel, or dropped permanently. It is
-/// dropped if its version is quarantined, or if an operator changed the channel's version while it was
+/// dropped if the [rules](Ledger::action) leave the channel as it is, or if an operator changed the channel's version while it was
 /// queued. Any other obstacle, such as a freeze, only delays it.
 #[derive(Clone, Debug)]
 pub struct Attempt {
@@ -54,16 +54,10 @@ impl Attempt {
         (self.is_handled, self.written_generation) = (true, generation);
     }
 
-    /// Records that this bridge undid the last spec's release as `generation`. The request stays queued.
-    pub fn on_undone(&mut self, generation: u64) {
-        self.written_generation = generation;
-    }
-
-    /// Records the result of a [`Request::change`] that led to no directive: no change was needed, or it was
-    /// refused. Neither is final without the coordinator, because the agent's record may be outdated.
-    pub fn on_not_released(&mut self, refusal: Option<&Report>, status: &Status) {
-        let is_final = refusal.is_none_or(|report| report.reason == "WentBack");
-        self.is_handled |= is_final && status.coordinator.is_usable() && !self.is_behind;
+    /// Records that the request needs no directive. That is not final without the coordinator, because the agent's record
+    /// may be outdated.
+    pub fn on_no_change(&mut self, status: &Status) {
+        self.is_handled |= status.coordinator.is_usable() && !self.is_behind;
     }
 
     /// Returns whether the request should be released now. `time_ms` must be read after `current`.
@@ -193,13 +187,13 @@ mod tests {
     }
 
     #[test]
-    fn request_survives_freeze_but_not_quarantine() {
+    fn request_survives_freeze_until_it_needs_no_change() {
         let frozen = Channel { frozen: true, ..channel(ROLLOUT, "x") };
         let mut attempt = Attempt::new(QUEUED_MS);
-        attempt.on_not_released(Some(&Report::stalled("Frozen", "")), &running());
+        assert!(is_due(&mut attempt, &frozen, &running()));
         let unfrozen = after(&frozen, command::freeze(&frozen, false).unwrap().writer, 1_500);
         assert!(is_due(&mut attempt, &unfrozen, &running()));
-        attempt.on_not_released(Some(&Report::stalled("WentBack", "")), &running());
+        attempt.on_no_change(&running());
         assert!(!is_due(&mut attempt, &unfrozen, &running()));
     }
 
@@ -208,15 +202,15 @@ mod tests {
         let (request, stale) = (request("1.1.0", 1), channel(ROLLOUT, "x"));
         let newer = after(&stale, CONTROLLER, 0);
         let mut ledger = Ledger::default();
-        ledger.record(&request, "h/p", None, None);
-        ledger.learn(&request.origin, &newer, &[]);
+        ledger.record(&request, "h/p");
+        ledger.mark_seen(&newer);
         let mut attempt = Attempt::new(QUEUED_MS);
         for (current, is_handled) in [(&stale, false), (&newer, true)] {
             assert_eq!(
                 attempt.is_due((&request, &ledger), &site(), current, &running(), 0),
                 Ok(true)
             );
-            attempt.on_not_released(None, &running());
+            attempt.on_no_change(&running());
             assert_eq!(attempt.queued_ms().is_none(), is_handled);
         }
     }
@@ -239,7 +233,7 @@ mod tests {
             assert!(check(&status).unwrap_err().is_tentative);
         }
         assert_eq!(check(&unavailable("refused")), Ok(true));
-        attempt.on_not_released(None, &unavailable("refused"));
+        attempt.on_no_change(&unavailable("refused"));
         assert_eq!(attempt.queued_ms(), Some(QUEUED_MS));
         attempt.on_released(current.generation + 1);
         assert!(

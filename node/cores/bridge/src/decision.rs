@@ -1,88 +1,95 @@
-//! The next step for an object's current spec. docs/kubernetes-reference.md has the diagram, in "What a rollback
-//! undoes", and `tests/sequences` asserts the properties.
+//! The three rules by which a spec moves the hosts, whoever applied it. docs/kubernetes-reference.md explains them in
+//! "What a rollback undoes", and `tests/sequences` checks them.
+//!
+//! 1. The bridge never releases a version that the hosts have left, except after an inconclusive rollout, or by an override.
+//! 2. Naming an earlier version goes back.
+//! 3. An unchanged version moves nothing, except to retry a refusal.
 
 use cairn_control::command::Change;
-use cairn_gossip::directive::{Cause, Reason};
+use cairn_gossip::BundleRef;
+use cairn_gossip::directive::Kind;
 use cairn_types::channels::{Channel, Step};
+use cairn_types::status::Status;
 
-use super::ledger::Ledger;
-use super::undo::{is_on_line, is_quarantined};
-use super::{Report, Request, WRITER};
+use super::attempt::CAUGHT_UP_MS;
+use super::past::Past;
+use super::{Ledger, Report, Request, WRITER};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Make the named version live, with [`Request::change`].
     Apply,
-    /// Roll back the last spec's release. Unless that `is_final`, the named version is released next.
-    Undo { change: Box<Change>, is_final: bool },
+    /// Roll back to another version than the named one.
+    Undo(Box<Change>),
     /// Leave the channel as it is.
     Stay,
 }
 
-impl Request {
-    /// Returns the request to name in the directive of `action`. Bridges of every release take a request's own
-    /// reason to mean that nothing is left to do.
-    pub fn for_action(&self, action: &Action) -> Request {
-        let Request { version, origin, .. } = self;
-        let reason = match action {
-            Action::Undo { is_final: false, .. } => {
-                Reason { cause: Cause::UndoneFirst(version), origin: origin.clone() }.to_string()
-            }
-            _ => self.reason.clone(),
-        };
-        Request { reason, ..self.clone() }
-    }
-}
-
 impl Ledger {
-    /// Decides the next step, after [`Ledger::learn`].
+    /// Decides the next step for the spec that was [recorded](Ledger::record) last. `history` is newest first, and empty
+    /// if it cannot be read.
     ///
     /// # Errors
     /// A tentative report while the agent lacks the history that the decision needs.
-    pub fn action(&self, current: &Channel, history: &[Step]) -> Result<Action, Report> {
-        self.decide(current, history).map(|(action, _)| action)
-    }
-
-    /// Also returns whether the spec is a return that does not apply its version, whatever people have done.
-    pub(super) fn decide(
+    pub fn action(
         &self,
-        current: &Channel,
-        history: &[Step],
-    ) -> Result<(Action, bool), Report> {
-        // 1. Does the spec return to an earlier one, and is the last spec's release still the latest change?
-        let back = self.as_return(current).filter(|back| !back.is_plain_rollback(current));
-        let back = self.rollback_of_attempt(current).or(back);
-        let undone = back.as_ref().map(|back| back.undone(current, history)).transpose()?.flatten();
+        request: &Request,
+        (current, history): (&Channel, &[Step]),
+        status: &Status,
+    ) -> Result<Action, Report> {
+        if current.version.as_ref() == Some(&request.version) {
+            return Ok(Action::Apply);
+        }
+        let past = Past::new(self, request, (current, history));
+        let since = past.unchanged_since().filter(|since| *since < current.generation);
+        if lacks_history(current, history, status) && (since.is_some() || !past.is_on_line()) {
+            return Err(Report::tentative(
+                "Converging",
+                "the bridge's agent lacks the channel's history",
+            ));
+        }
+        let is_barred = past.is_left() && !past.is_inconclusive();
+        let later_release = past.later_release();
 
-        // 2. Does the return go on to the version that it names?
-        let goes_on = back.is_none_or(|back| match (undone, is_on_line(current, back.named)) {
-            _ if back.follows_attempt => false,
-            // Only a reverted commit releases its version after the undo.
-            (Some(_), is_earlier) => {
-                !(back.now.helm_rollback || is_earlier || is_quarantined(current, back.named))
-            }
-            // Otherwise a rollback would remove nothing but someone else's releases.
-            (None, true) => back.left_version().is_some_and(|left| is_on_line(current, left)),
-            (None, false) => !back.now.helm_rollback || back.undoes_rollback(),
-        });
-
-        // 3. Would that reverse what people have done?
-        let applies = goes_on
-            && !self.restores_removed_version(current, history)?
-            && !self.is_outdated(undone, current, history)
-            && !self.is_recreated_over_hotfix(current, history)?
-            && !self.would_skip_steps(current, history);
-
-        let action = match undone {
-            Some(target) => {
-                // Setting `freeze` explicitly allows the change on a frozen channel.
-                let change =
-                    Change { freeze: Some(current.frozen), ..Change::to(target.clone(), WRITER) };
-                Action::Undo { change: Box::new(change), is_final: !applies }
-            }
-            None if applies => Action::Apply,
-            None => Action::Stay,
+        // Rule 3. While the channel is as it was, the answer is the same, unless the edit has ended a refusal.
+        let may_retry = !(is_barred || past.is_on_line() || later_release.is_some());
+        let is_failed_attempt = |step: &Step| {
+            step.kind == Some(Kind::AutomaticRollback) || step.version == request.version
         };
-        Ok((action, !goes_on))
+        let mut changes = since.into_iter().flat_map(|since| past.changes_since(since));
+        if past.is_written() || changes.any(|step| !(may_retry && is_failed_attempt(step))) {
+            return Ok(Action::Stay);
+        }
+        if request.is_override {
+            return Ok(Action::Apply);
+        }
+        // Rule 2.
+        if past.is_on_line() {
+            return Ok(past.kept_hotfix().map_or(Action::Apply, |hotfix| undo(current, hotfix)));
+        }
+        if let Some(own) = later_release {
+            let is_due = current.digest == Some(own.digest)
+                && past.undone().is_none()
+                && !request.was_refused;
+            let target = current.previous().filter(|_| is_due);
+            return Ok(target.map_or(Action::Stay, |target| undo(current, target)));
+        }
+        // Rule 1.
+        Ok(if is_barred { Action::Stay } else { Action::Apply })
     }
+}
+
+/// An agent that has just started may not have restored the older part of the history yet.
+fn lacks_history(current: &Channel, history: &[Step], status: &Status) -> bool {
+    let has_gap = history.iter().any(|step| step.kind.is_none());
+    (history.is_empty() && current.generation > 0) || (has_gap && status.uptime_ms < CAUGHT_UP_MS)
+}
+
+fn undo(current: &Channel, target: &BundleRef) -> Action {
+    if current.digest == Some(target.digest) {
+        return Action::Stay;
+    }
+    // Setting `freeze` explicitly allows the change on a frozen channel.
+    let change = Change { freeze: Some(current.frozen), ..Change::to(target.clone(), WRITER) };
+    Action::Undo(Box::new(change))
 }

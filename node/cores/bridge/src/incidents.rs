@@ -102,10 +102,6 @@ fn unrequested_rollout_is_withdrawn_at_any_step() {
         "{current:?}"
     );
     assert!(incident.withdrawal(&restarted, None).is_none());
-    assert!(
-        !request("2.0.0", 4).is_recorded(&restarted, &current, true, None),
-        "requested again meanwhile"
-    );
 }
 
 #[test]
@@ -201,93 +197,110 @@ fn a_request_for_the_live_version_is_recorded_only_after_a_restore() {
     }
 }
 
-/// Runs a script, and returns the live version's major number. A digit is a spec that names that version, and
-/// `o` makes the next one an override. `r` makes it `cairn rollout` instead, and `q` is `cairn rollback`.
-/// After `s`, the bridge writes only the spec's status, and after `w` only its directive.
-fn live_after(script: &str) -> u8 {
-    let (mut incident, mut ledger, mut prefix) = (Incident::default(), Ledger::default(), ' ');
-    let mut generation = 0;
-    for step in script.chars() {
-        let (current, major) = (incident.current(), step.to_digit(10).unwrap_or(0) as u8);
-        match (std::mem::replace(&mut prefix, step), step) {
-            (_, 'o' | 'r' | 's' | 'w') => {}
-            (_, 'q') => incident
-                .run_command(|one| Ok(Change::to(command::previous(one)?, command::ROLLBACK))),
-            ('r', _) => incident.run_command(|_| Ok(Change::to(version(major), ROLLOUT))),
-            (prefix, _) => {
-                generation += 1;
-                let request = Request {
-                    is_override: prefix == 'o',
-                    ..request(&version(major).version, generation)
-                };
-                let mut site = site();
-                site.observe(&request.origin);
-                let mut next = ledger.clone();
-                next.record(&request, "h/p", None, None);
-                next.learn(&request.origin, &current, &incident.history);
-                let change = match next.action(&current, &incident.history).unwrap() {
-                    Action::Apply => request
-                        .change(&current, &status(""), version(major), None, 0)
-                        .ok()
-                        .flatten(),
-                    Action::Undo { change, .. } => Some(*change),
-                    Action::Stay => None,
-                };
-                if prefix != 'w' {
-                    ledger = next;
-                }
-                if let Some(change) = change.filter(|_| prefix != 's') {
-                    incident.write(&change, &site.author(&change, "helm", &request, 0));
-                }
-            }
+/// Returns the ledger after specs with these versions, from generation 1 on, and the last one's request.
+fn ledger_of(majors: &[u8], seen: &Channel) -> (Ledger, Request) {
+    let requests = Vec::from_iter(
+        majors.iter().zip(1..).map(|(major, at)| request(&version(*major).version, at)),
+    );
+    let mut ledger = Ledger::default();
+    requests.iter().for_each(|one| ledger.record(one, "h/p"));
+    ledger.mark_seen(seen);
+    (ledger, requests.last().unwrap().clone())
+}
+
+impl Incident {
+    /// Returns the major number of the version that the next directive would name.
+    fn target(&self, (ledger, request): &(Ledger, Request)) -> Option<u8> {
+        match ledger.action(request, (&self.current(), &self.history), &status("")).unwrap() {
+            Action::Apply => request.version.split('.').next()?.parse().ok(),
+            Action::Undo(change) => Some(change.target.digest.0[0]),
+            Action::Stay => None,
         }
     }
-    incident.current().digest.unwrap().0[0]
-}
 
-#[test]
-fn a_return_to_a_quarantined_version_undoes_only_the_objects_latest_release() {
-    let cases = [
-        ("12q32", 1),
-        ("12q332", 1),
-        ("123q43", 2),
-        ("12q3q242", 1),
-        // An old pipeline, and self-heal after a hotfix.
-        ("12q342", 4),
-        ("12qr32", 3),
-        ("12qo32", 3),
-        // A second rollback, and a return from a version that an operator has chosen since.
-        ("12q322", 1),
-        ("12q32r32", 3),
-        ("12q3r4q2", 3),
-        ("123q23", 2),
-    ];
-    for (script, expected) in cases {
-        assert_eq!(live_after(script), expected, "{script}");
+    /// Returns the condition while the only node serves this version.
+    fn condition(&self, (ledger, request): &(Ledger, Request), serves: u8) -> Report {
+        let (current, mut fleet) = (self.current(), Status { members: Vec::new(), ..status("") });
+        let node = &mut fleet.channels[0];
+        (node.generation, node.active_generation) = (current.generation, current.generation);
+        node.active_digest = Some(version(serves).digest);
+        let channel = (&current, &self.history[..]);
+        ledger.explain(report(channel, &fleet, &request.version), request, channel, &fleet)
     }
 }
 
 #[test]
-fn a_return_survives_lost_writes() {
-    let cases = [
-        // The status is lost, or an outdated CRD stores none.
-        ("1r2w31", 2),
-        ("12w31", 1),
-        ("w1w2qw3w2", 1),
-        ("w1r2w3qw1", 2),
-        // A rollback was never written, and the object returns to it.
-        ("12s1s31", 1),
-        ("12s131", 1),
-        ("1r2s3s1s41", 2),
-    ];
-    for (script, expected) in cases {
-        assert_eq!(live_after(script), expected, "{script}");
+fn without_the_history_only_a_rollback_along_the_line_proceeds() {
+    let incident = Incident::after(1..=6);
+    let (current, young) = (incident.current(), status(""));
+    let running = Status { uptime_ms: 60_000, ..status("") };
+    let mut partial = incident.history[..4].to_vec();
+    partial[3].kind = None;
+    for (history, status, waits) in [
+        (&[][..], &running, true),
+        (&partial, &young, true),
+        (&partial, &running, false),
+        (&incident.history, &young, false),
+    ] {
+        let action = |major| {
+            let (ledger, request) = ledger_of(&[1, 2, 3, 4, 5, 6, major], &current);
+            ledger.action(&request, (&current, history), status)
+        };
+        assert_eq!(action(7).is_err_and(|report| report.is_tentative), waits);
+        assert_eq!(action(1), Ok(Action::Apply));
     }
 }
 
 #[test]
-fn a_return_rolls_back_a_version_that_the_object_had_adopted() {
-    assert_eq!(live_after("1r221"), 1);
+fn the_history_replaces_a_lost_ledger() {
+    // The canary of 2.0.0 is replaced, and leaves the channel's record.
+    let mut incident = Incident::after([1]);
+    incident.apply(&staged(2), 2);
+    (3..=7)
+        .for_each(|major| incident.apply(&request(&version(major).version, major.into()), major));
+    assert!(!incident.current().remembers("2.0.0"));
+    let fresh = |origin| {
+        let (request, mut ledger) = (Request::new(origin, "2.0.0", None), Ledger::default());
+        ledger.record(&request, "h/p");
+        (ledger, request)
+    };
+    let own = fresh(staged(8).origin);
+    assert_eq!(incident.target(&own), Some(6));
+    assert_eq!(incident.target(&fresh(Origin::new("games", "other", 1, "89"))), None);
+
+    // The bridge stops before it stores the status.
+    let undo = Change::to(version(6), WRITER);
+    incident.write(&undo, &site().author(&undo, "helm", &own.1, 0));
+    incident.run_command(|_| Ok(Change::to(version(5), command::ROLLBACK)));
+    assert_eq!(incident.target(&own), None);
+}
+
+#[test]
+fn only_the_latest_inconclusive_rollout_is_retried_and_only_by_another_spec() {
+    let mut incident = Incident::after([1]);
+    let seen = incident.current();
+    incident.apply(&staged(2), 2);
+    incident.leader_step(RolloutAction::Withdraw);
+    let [own, edit, again] =
+        [&[1, 2][..], &[1, 2, 2], &[1, 2, 1, 2]].map(|all| ledger_of(all, &seen));
+    assert_eq!([&own, &edit, &again].map(|one| incident.target(one)), [None, Some(2), Some(2)]);
+    let message = incident.condition(&own, 1).message;
+    assert!(message.contains("to release 2.0.0, change a value of the chart"), "{message}");
+
+    incident.run_command(|_| Ok(Change::to(version(9), ROLLOUT)));
+    assert_eq!([&edit, &again].map(|one| incident.target(one)), [None, None]);
+}
+
+#[test]
+fn a_queued_release_does_not_turn_into_a_rollback() {
+    let mut incident = Incident::after([1]);
+    let seen = incident.current();
+    incident.apply(&staged(3), 3);
+    let (ledger, request) = ledger_of(&[1, 2, 3, 2], &seen);
+    for (was_refused, target) in [(false, Some(1)), (true, None)] {
+        let spec = (ledger.clone(), Request { was_refused, ..request.clone() });
+        assert_eq!(incident.target(&spec), target);
+    }
 }
 
 #[test]
@@ -296,109 +309,54 @@ fn a_return_from_another_channel_keeps_a_hotfix() {
     incident.run_command(|_| Ok(Change::to(version(2), ROLLOUT)));
     let mut ledger = Ledger::default();
     for (generation, channel) in [(1, "h/p"), (2, "h/typo"), (3, "h/p")] {
-        ledger.record(&request("1.0.0", generation), channel, None, None);
+        ledger.record(&request("1.0.0", generation), channel);
     }
-    assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Stay));
-}
-
-/// Returns the ledger after specs with these versions and Helm revisions.
-fn ledger_of(specs: [(u8, Option<u32>); 3]) -> Ledger {
-    let mut ledger = Ledger::default();
-    for (generation, (major, revision)) in (2..).zip(specs) {
-        ledger.record(&request(&version(major).version, generation), "h/p", revision, None);
-    }
-    ledger
+    assert_eq!(incident.target(&(ledger, request("1.0.0", 3))), None);
 }
 
 #[test]
-fn only_a_change_to_an_earlier_revision_proves_a_helm_rollback() {
-    let current = Incident::after([1]).current();
-    for (revisions, expected) in [
-        ([Some(2), Some(3), Some(2)], Action::Stay),
-        ([Some(2), None, Some(2)], Action::Stay),
-        ([Some(2), Some(3), Some(4)], Action::Apply),
-        ([Some(1), Some(1), Some(1)], Action::Apply),
-        ([None, Some(3), None], Action::Apply),
-    ] {
-        let ledger = ledger_of([(2, revisions[0]), (3, revisions[1]), (2, revisions[2])]);
-        assert_eq!(ledger.action(&current, &[]), Ok(expected), "{revisions:?}");
-    }
-}
-
-#[test]
-fn an_approval_is_the_release_of_the_spec_that_waited_for_it() {
-    for (needs_approval, has_waited) in [(false, true), (true, false), (true, true)] {
-        let (mut incident, mut ledger) = (Incident::after([1]), Ledger::default());
-        let before = incident.current();
-        incident.run_command(|_| Ok(Change::to(version(3), ROLLOUT)));
-        let current = Channel { needs_approval, ..incident.current() };
-        ledger.import(3, "h/p", &["3.0.0".to_owned(), "2.0.0".to_owned()]);
-        ledger.learn(&staged(3).origin, if has_waited { &before } else { &current }, &[]);
-        ledger.record(&request("2.0.0", 4), "h/p", None, None);
-        assert!(ledger.action(&current, &[]).unwrap_err().is_tentative);
-        ledger.learn(&staged(4).origin, &current, &incident.history);
-        let action = ledger.action(&current, &incident.history).unwrap();
-        assert_eq!(matches!(action, Action::Undo { .. }), needs_approval && has_waited);
-    }
-}
-
-#[test]
-fn a_helm_rollback_of_values_keeps_a_hotfix() {
+fn a_withdrawal_that_overtakes_a_rollback_counts_as_that() {
     let mut incident = Incident::after([1]);
-    incident.run_command(|_| Ok(Change::to(version(2), ROLLOUT)));
-    let ledger = ledger_of([(1, Some(2)), (1, Some(3)), (1, Some(2))]);
-    assert_eq!(ledger.action(&incident.current(), &incident.history), Ok(Action::Stay));
-}
-
-#[test]
-fn the_status_says_that_the_hosts_are_back_only_when_they_are() {
-    let mut incident = Incident::default();
-    incident.apply(&request("2.0.0", 1), 2);
+    let spec = ledger_of(&[1, 9, 3, 4, 9], &incident.current());
     incident.apply(&request("3.0.0", 3), 3);
-    let (back, undo) = (request("9.0.0", 5), Change::to(version(2), WRITER));
-    incident.write(&undo, &site().author(&undo, "helm", &back, 0));
-    let (current, mut ledger) = (incident.current(), ledger_of([(9, None), (3, None), (3, None)]));
-    ledger.record(&back, "h/p", None, None);
-    ledger.learn(&back.origin, &current, &incident.history);
-    let mut fleet = Status { members: Vec::new(), ..status("") };
-    for (serves, reason) in [(3, "Converging"), (2, "Superseded")] {
-        let node = &mut fleet.channels[0];
-        (node.generation, node.active_generation) = (3, 3);
-        node.active_digest = Some(version(serves).digest);
-        let report = ledger.explain(
-            report((&current, &[]), &fleet, "9.0.0"),
-            &back,
-            (&current, &incident.history),
-            &fleet,
-        );
-        assert_eq!((report.reason, report.message.contains("are back")), (reason, serves == 2));
-    }
-}
-
-#[test]
-fn a_return_reports_a_withdrawal_that_has_overtaken_it() {
-    let (mut incident, mut ledger) = (Incident::after([1]), Ledger::default());
-    ledger.record(&request("9.0.0", 2), "h/p", Some(2), None);
-    ledger.record(&staged(3), "h/p", Some(3), None);
-    incident.apply(&staged(3), 3);
+    incident.apply(&staged(4), 4);
+    assert_eq!(incident.target(&spec), Some(3));
     let (change, author) = incident.withdrawal(&site(), Some(("h/p", "9.0.0"))).unwrap();
     incident.write(&change, &author);
-    let (current, history) = (incident.current(), &incident.history[..]);
-    let mut fleet = Status { members: Vec::new(), ..status("") };
-    let node = &mut fleet.channels[0];
-    (node.generation, node.active_generation) = (current.generation, current.generation);
-    node.active_digest = Some(version(1).digest);
-    // The second rollback returns to the withdrawn version.
-    for (generation, major, revision, text) in
-        [(4, 9, 2, "have left 3.0.0 and are back on 1.0.0"), (5, 3, 3, "moved nothing")]
+    assert_eq!(incident.target(&spec), None);
+
+    // The status says that the hosts are back only when they are.
+    for (serves, reason) in [(4, "Converging"), (3, "Superseded")] {
+        let report = incident.condition(&spec, serves);
+        let is_back = report.message.contains("have left 4.0.0 and are back on 3.0.0");
+        assert_eq!((report.reason, is_back), (reason, serves == 3));
+    }
+}
+
+#[test]
+fn a_version_that_the_hosts_have_left_has_both_ways_forward() {
+    let mut incident = Incident::after([1, 2]);
+    incident.apply(&request("1.0.0", 3), 1);
+    let spec = ledger_of(&[1, 2, 1, 2], &incident.current());
+    let report = incident.condition(&spec, 1);
+    let remedy = "to release 2.0.0, publish it with a new version number, or run \
+                  `cairn rollout 2.0.0 --channel=h/p --from=1.0.0 --reason TEXT`";
+    assert!(report.is_stalled && report.reason == "WentBack", "{report:?}");
+    assert!(report.message.starts_with("the hosts have left 2.0.0; "), "{report:?}");
+    assert!(report.message.ends_with(remedy), "{report:?}");
+}
+
+#[test]
+fn an_override_is_ready_unless_it_hides_another_version() {
+    let incident = Incident::after([1, 2, 1]);
+    let (mut ledger, _) = ledger_of(&[1, 2], &incident.current());
+    for (generation, chart, reason) in
+        [(3, "2.0.0", "Live"), (4, "3.0.0", "VersionHidden"), (5, "1.0.0", "Live")]
     {
-        let back = request(&version(major).version, generation);
-        ledger.record(&back, "h/p", Some(revision), None);
-        ledger.learn(&back.origin, &current, history);
-        let plain = report((&current, &[]), &fleet, &back.version);
-        let message = ledger.explain(plain, &back, (&current, history), &fleet).message;
-        assert!(message.contains(text), "{message}");
-        assert_eq!(ledger.warning(&current, history, 0).is_some(), text == "moved nothing");
+        let request = Request::new(staged(generation).origin, chart, Some(("1.0.0", "incident")));
+        ledger.record(&request, "h/p");
+        let report = incident.condition(&(ledger.clone(), request), 1);
+        assert_eq!((report.reason, report.is_stalled), (reason, reason != "Live"));
     }
 }
 
@@ -436,59 +394,6 @@ fn the_command_that_approves_a_release_has_its_steps_and_gates() {
         report.message.ends_with("--max-failing='5.5%' --max-refused='1%' --manual --reason TEXT`")
     );
     assert!(!refusal(Failure::usage("unknown key"), &current, &change, false).is_stalled);
-}
-
-#[test]
-fn the_ledger_keeps_its_stored_form_and_continues_that_of_0_8() {
-    let mut stored: serde_json::Value =
-        serde_json::from_str(include_str!("golden/ledger.json")).unwrap();
-    let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
-    // A merge patch with this value stores nothing.
-    stored["helmRevisionOne"] = serde_json::Value::Null;
-    assert_eq!(serde_json::to_value(&ledger).unwrap(), stored);
-
-    // An override already hides a version when the bridge is upgraded.
-    stored["specs"][0]["override"].take();
-    let mut older: Ledger = serde_json::from_value(stored).unwrap();
-    assert_eq!(older.hidden_version(), None);
-    let origin = request("3.0.0", 4).origin;
-    older.record(
-        &Request::new(origin, "3.0.0", Some(("1.0.0", "drops twice"))),
-        "h/p",
-        Some(3),
-        None,
-    );
-    assert!(older.hidden_version().is_some());
-    assert_eq!(older.specs[0].after_failure.take(), Some(false));
-    assert_eq!(older, ledger);
-}
-
-#[test]
-fn the_ledger_stores_a_failure_and_restarted_revisions() {
-    let mut ledger = Ledger::default();
-    for (generation, (major, revision)) in (1..).zip([(1, 1), (2, 2), (3, 1), (2, 2), (3, 1)]) {
-        ledger.record(&request(&version(major).version, generation), "h/p", Some(revision), None);
-    }
-    let stored: serde_json::Value =
-        serde_json::from_str(include_str!("golden/ledger-0.10.json")).unwrap();
-    // Release 0.10 omits a false value.
-    ledger.specs.iter_mut().for_each(|one| _ = one.after_failure.take_if(|is_set| !*is_set));
-    assert_eq!(serde_json::to_value(&ledger).unwrap(), stored);
-    assert_eq!(serde_json::from_value::<Ledger>(stored).unwrap(), ledger);
-}
-
-#[test]
-fn a_rollback_that_an_earlier_bridge_has_recorded_releases_its_version_again() {
-    let mut incident = Incident::after([1, 2]);
-    incident.apply(&request("1.0.0", 3), 1);
-    let (current, mut ledger) = (incident.current(), Ledger::default());
-    for (generation, (major, revision)) in (1..).zip([(1, 1), (2, 2), (1, 3), (2, 2)]) {
-        ledger.record(&request(&version(major).version, generation), "h/p", Some(revision), None);
-    }
-    ledger.learn(&request("2.0.0", 4).origin, &current, &incident.history);
-    assert_eq!(ledger.action(&current, &incident.history), Ok(Action::Stay));
-    ledger.specs[0].after_failure = Some(false);
-    assert_eq!(ledger.action(&current, &incident.history), Ok(Action::Apply));
 }
 
 #[test]
@@ -552,41 +457,6 @@ fn only_the_rollout_that_set_the_version_tolerates_failed_hosts() {
     assert_eq!(reason(&incident, 1), "Rejected", "an immediate release");
     incident.apply(&Request { reason: "back".to_owned(), ..staged(2) }, 2);
     assert_eq!(reason(&incident, 1), "Rejected", "a rollback");
-}
-
-#[test]
-fn a_move_to_argo_cd_is_no_idle_helm_rollback() {
-    let incident = Incident::after([1, 2]);
-    let mut ledger = Ledger::default();
-    for (major, revision) in [(1, 1), (2, 2), (2, 1)] {
-        ledger.record(&request(&version(major).version, major.into()), "h/p", Some(revision), None);
-    }
-    assert_eq!(ledger.warning(&incident.current(), &incident.history, 0), None);
-}
-
-#[test]
-fn a_spec_that_would_remove_a_hotfix_gives_the_command_and_warns_if_it_is_a_helm_rollback() {
-    let mut incident = Incident::after([1]);
-    let before = incident.current();
-    incident.run_command(|_| Ok(Change::to(version(9), ROLLOUT)));
-    let (current, history) = (incident.current(), &incident.history[..]);
-    for (specs, warns) in [(&[(1, 2)][..], false), (&[(2, 2), (3, 3), (1, 1)], true)] {
-        let (mut ledger, mut last) = (Ledger::default(), request("1.0.0", 1));
-        ledger.record(&last, "h/p", Some(1), None);
-        ledger.learn(&last.origin, &before, history);
-        for (generation, (major, revision)) in (2..).zip(specs) {
-            last = request(&version(*major).version, generation);
-            ledger.record(&last, "h/p", Some(*revision), None);
-            ledger.learn(&last.origin, &current, history);
-        }
-        let plain = report((&current, &[]), &status(""), "1.0.0");
-        let message = ledger.explain(plain, &last, (&current, history), &status("")).message;
-        assert!(
-            message.ends_with("`cairn rollout 1.0.0 --channel=h/p --from=9.0.0 --reason TEXT`"),
-            "{message}"
-        );
-        assert_eq!(ledger.warning(&current, history, 0).is_some(), warns);
-    }
 }
 
 #[test]

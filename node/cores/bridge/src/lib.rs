@@ -4,20 +4,18 @@
 
 mod approval;
 mod attempt;
-mod correction;
 mod decision;
 mod explain;
-mod guards;
 #[cfg(test)]
 mod incidents;
 mod ledger;
+mod past;
 mod progress;
 mod site;
-mod undo;
 mod writer;
 
 pub use cairn_gossip::directive::Origin;
-use cairn_gossip::directive::{Cause, Reason};
+use cairn_gossip::directive::{Cause, Kind, Reason};
 use cairn_gossip::rollout::CONTROLLER;
 use cairn_gossip::{BundleRef, RolloutStrategy};
 use cairn_types::channels::{Channel, Step};
@@ -29,7 +27,6 @@ use cairn_control::command::{Change, KEEP_VERSION, Planner, breaking};
 
 pub use self::approval::refusal;
 pub use self::attempt::Attempt;
-pub use self::correction::Trail;
 pub use self::decision::Action;
 pub use self::ledger::Ledger;
 pub use self::progress::report;
@@ -53,6 +50,8 @@ pub struct Request {
     pub held_back: Option<String>,
     /// The strategy from `spec.rollout`, or its validation error.
     pub strategy: Option<Result<RolloutStrategy, Report>>,
+    /// Whether a bridge has queued this generation as a refused release. It then never turns into a rollback.
+    pub was_refused: bool,
 }
 
 /// The condition of a request.
@@ -155,6 +154,7 @@ impl Request {
             is_override: overriding.is_some(),
             held_back: (requested != version).then(|| version.to_owned()),
             strategy: None,
+            was_refused: false,
         }
     }
 
@@ -174,8 +174,10 @@ impl Request {
     /// Returns whether an older request of the same object, still in flight when this request was handled,
     /// has since replaced its version.
     fn is_overtaken(&self, site: &Site, current: &Channel, seen_at: Option<u64>) -> bool {
-        // The decision has seen that version. An outdated CRD may have pruned its grounds, so it is not taken again.
-        if current.latest_change().zip(seen_at).is_some_and(|(step, at)| step.generation <= at) {
+        // The decision has seen that version, or a rollout has ended.
+        if current.latest_change().is_some_and(|step| {
+            Some(step.generation) <= seen_at || step.kind == Some(Kind::AutomaticRollback)
+        }) {
             return false;
         }
         // The leader's confirmation repeats the reason. A record from a backup is not a late write.
@@ -200,16 +202,10 @@ impl Request {
         policy: Option<RolloutStrategy>,
         seed: u32,
     ) -> Result<Option<Change>, Report> {
-        let ends_steps = current.rollout.is_some() && self.strategy.is_none();
         // After a restore, only a new generation keeps a returning host from replacing the version.
         let must_sign = current.needs_signing() || (current.restored && current.rollout.is_none());
-        if current.digest == Some(target.digest) && !ends_steps && !must_sign {
+        if current.digest == Some(target.digest) && !must_sign {
             return Ok(None);
-        }
-        if let Some(report) =
-            quarantine_report(current, &target.version).filter(|_| !self.is_override)
-        {
-            return Err(report);
         }
         let is_signed_again = current.digest == Some(target.digest) && current.rollout.is_none();
         let immediate = Change::to(target, WRITER);
@@ -259,8 +255,7 @@ impl Request {
         let Origin { namespace, name, .. } = &self.origin;
         let held_back = self.held_back.as_ref().map(|version| {
             format!(
-                "spec.override holds back {version}. If that is bad, apply another chart first: it is released \
-                 when you remove the override with `kubectl patch rulesetrelease/{name} \
+                "spec.override holds back {version} until you remove it with `kubectl patch rulesetrelease/{name} \
                  --namespace {namespace} --type merge --patch '{{\"spec\":{{\"override\":null}}}}'`"
             )
         });
@@ -319,16 +314,6 @@ fn is_automated(writer: &str) -> bool {
 fn is_manual(step: &Step) -> bool {
     step.break_glass
         || !(is_automated(&step.writer) || KEEP_VERSION.contains(&step.writer.as_str()))
-}
-
-fn quarantine_report(current: &Channel, requested: &str) -> Option<Report> {
-    let one = current.quarantined.iter().find(|one| one.version == requested)?;
-    let message = format!(
-        "{requested} was rolled back: {}; publish a fixed version, or release this one with \
-         `cairn rollout --override` and an operator's key",
-        one.reason
-    );
-    Some(Report::stalled("WentBack", message))
 }
 
 #[cfg(test)]
@@ -401,7 +386,6 @@ mod tests {
         let fault = r#"{"code":"stage.compile","reason":"r"}"#;
         check(&theirs(1, fault), "1.1.0", "False", "Rejected", Some(1));
         check(&theirs(2, "null"), "1.0.0", "False", "Superseded", Some(0));
-        check(&theirs(2, "null"), "0.9.0", "False", "WentBack", Some(0));
     }
 
     #[test]
@@ -427,7 +411,7 @@ mod tests {
     #[test]
     fn only_previously_live_version_skips_policy_steps() {
         let mut current = channel(WRITER, "x");
-        let [newest, before] = [0, 1].map(|at| current.versions[at].clone());
+        let before = current.versions[1].clone();
         let policy =
             cairn_control::command::plan::strategy(Vec::new(), std::time::Duration::ZERO).unwrap();
         let strategy = Planner { strategy: policy.clone(), status: &status(""), seed: 0 };
@@ -447,7 +431,7 @@ mod tests {
             );
             change.unwrap().unwrap().rollout.is_some()
         };
-        assert!(!is_staged(before) && is_staged(newest));
+        assert!(!is_staged(before) && is_staged(unknown));
     }
 
     #[test]

@@ -4,12 +4,11 @@ use cairn_control::command::plan::NO_CONTROLLER_KEY;
 use cairn_control::command::{Goal, NodeProgress, State, lockout};
 use cairn_control::{blocks_version, name_list};
 use cairn_gossip::directive::Kind;
-use cairn_gossip::rollout::CONTROLLER;
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::ledger::up_to;
-use super::{Nodes, Report, quarantine_report};
+use super::past::up_to;
+use super::{Nodes, Report};
 
 /// Returns the condition for the nodes' progress toward the requested version. `history` may be empty.
 pub fn report((current, history): (&Channel, &[Step]), status: &Status, requested: &str) -> Report {
@@ -29,17 +28,11 @@ pub fn report((current, history): (&Channel, &[Step]), status: &Status, requeste
     if goal.version != requested {
         let Step { generation, reason, actor, writer, .. } =
             current.latest_change().unwrap_or(newest);
-        let first = if current.frozen { "unfreeze the channel, then " } else { "" };
         let message = format!(
-            "generation {generation} changed the channel to {}: {reason} ({actor}, {writer}); to release \
-             {requested} again, {first}delete and recreate this object",
+            "generation {generation} changed the channel to {}: {reason} ({actor}, {writer})",
             goal.version
         );
-        let is_stalled = newest.writer == CONTROLLER
-            && current.withdrawn.as_ref().is_some_and(|one| one.version == requested);
-        let reason = if is_stalled { "WentBack" } else { "Superseded" };
-        let report = quarantine_report(current, requested)
-            .unwrap_or_else(|| Report::stalled(reason, message));
+        let report = Report::stalled("Superseded", message);
         return Report { nodes: Some(Nodes { all, ..Nodes::default() }), ..report };
     }
     let has_failed = |node: &NodeProgress| matches!(node.state, State::Rejected(_));

@@ -91,7 +91,6 @@ impl Site {
         // A rollout that replaced a staged rollback has a quarantined baseline.
         let is_quarantined = current.quarantined.iter().any(|one| one.digest == baseline.digest);
         let target = if is_quarantined { current.previous()? } else { baseline };
-        // The tag lets an object that requests the version again meanwhile detect this write and retry.
         let reason = Reason { cause: Cause::Withdrawn(version), origin: initiator.clone() };
         let reason = reason.to_string();
         let author = Author { actor: format!("bridge{}", self.suffix), reason, time_ms };

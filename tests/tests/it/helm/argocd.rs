@@ -178,7 +178,6 @@ async fn argo_cd_takes_over_from_helm_and_follows_an_incident() -> Result<()> {
         env.apply("helm upgrade", env.release(version), version).await?;
     }
 
-    // Argo CD renders revision 1, which is no Helm rollback.
     let argo = ArgoCd::start(&env).await?;
     argo.commit(released, "--steps 50% --bake 1s").await?;
     argo.create_application().await?;
@@ -195,12 +194,22 @@ async fn argo_cd_takes_over_from_helm_and_follows_an_incident() -> Result<()> {
     env.apply("kubectl patch", env.patch(pin), second).await?;
     argo.expect(released, "Healthy").await?;
     argo.commit(fix, "--steps 50% --bake 1s").await?;
-    argo.expect(fix, "Suspended").await?;
+    argo.expect(fix, "Degraded").await?;
     env.patch(r#"{"spec":{"override":null}}"#).await?;
     env.await_reason(OBJECT, "Live").await?;
     argo.expect(fix, "Healthy").await?;
 
+    // Self-heal restores the version in Git, but not on the hosts.
+    env.apply("kubectl patch", env.patch(r#"{"spec":{"version":"1.1.0"}}"#), second).await?;
+    let heals = r#"--patch={"spec":{"syncPolicy":{"automated":{"selfHeal":true}}}}"#;
+    env.cluster
+        .kubectl_ok(&["patch", "application/rules", NAMESPACE, "--type=merge", heals])
+        .await?;
+    argo.expect(fix, "Degraded").await?;
+    env.await_reason(OBJECT, "WentBack").await?;
+
     let versions = env.versions().await?;
-    ensure!(versions == [first, second, released, failing, released, second, fix], "{versions:?}");
+    let expected = [first, second, released, failing, released, second, fix, second];
+    ensure!(versions == expected, "{versions:?}");
     Ok(())
 }

@@ -54,12 +54,12 @@ async fn three_bridges_release_each_change_once_across_the_loss_of_all_pods() ->
     env.await_reason("rulesetrelease/probe", "NotPublished").await?;
     env.kubectl(&["delete", "rulesetrelease/probe"]).await?;
 
-    for version in [old, new, old] {
+    let fix = "1.2.0";
+    env.publish(&[fix]).await?;
+    for version in [old, fix, old] {
         env.release(version).await?;
         env.await_reason(OBJECT, "Live").await?;
     }
-    let versions = env.history("version").await?;
-    ensure!(versions == [old, new, old, new, old], "{versions:?}");
 
     let mut live = None;
     for state in recording.states()? {
@@ -69,6 +69,15 @@ async fn three_bridges_release_each_change_once_across_the_loss_of_all_pods() ->
         ensure!(reason == "Live" || live != generation, "Ready flapped: {state}");
         live = generation.filter(|_| reason == "Live");
     }
+
+    // A new object, at agents without state, is still refused what the hosts have left.
+    env.helm(&["uninstall", "rules", "--wait"]).await?;
+    delete_pods(&mut env).await?;
+    env.release(new).await?;
+    start_pods(&mut env, OBJECT).await?;
+    env.await_reason(OBJECT, "WentBack").await?;
+    let versions = env.history("version").await?;
+    ensure!(versions == [old, fix, old, new, old], "{versions:?}");
     Ok(())
 }
 
@@ -100,21 +109,24 @@ async fn queued_release_survives_restart_unless_superseded_manually() -> Result<
 async fn rollout_reverts_when_its_object_changes_or_is_deleted() -> Result<()> {
     let _slot = slot::take();
     let mut env = TestEnv::start(Helm::Four, true).await?;
-    let [old, new] = VERSIONS;
+    let [old, first] = VERSIONS;
+    let [second, third] = ["2.0.0", "3.0.0"];
+    env.publish(&[second, third]).await?;
     env.apply("helm install", env.release(old), old).await?;
-    let stage = async |env: &TestEnv| {
+    let stage = async |env: &TestEnv, new: &str| {
         let rollout = r#""rollout":{"steps":["30%","60%"],"bake":"1h"}"#;
         let spec = format!(r#"{{"spec":{{"channel":"{CHANNEL}","version":"{new}",{rollout}}}}}"#);
         env.patch(&spec).await?;
         env.await_reason(OBJECT, "InSteps").await
     };
-    for patch in [r#"{"spec":{"version":"9.0.0"}}"#, r#"{"spec":{"channel":"other/prod"}}"#] {
-        stage(&env).await?;
+    let patches = [r#"{"spec":{"version":"9.0.0"}}"#, r#"{"spec":{"channel":"other/prod"}}"#];
+    for (version, patch) in [first, second].into_iter().zip(patches) {
+        stage(&env, version).await?;
         env.patch(patch).await?;
         env.await_live(old).await?;
     }
 
-    stage(&env).await?;
+    stage(&env, third).await?;
     env.kill_bridges().await?;
     // These commands evict the bridge's directive from the channel's record.
     for subcommand in ["pause", "resume", "promote", "freeze"] {
@@ -145,9 +157,7 @@ async fn broken_bridge_is_a_finding_until_it_is_repaired() -> Result<()> {
         let account = "--serviceaccount=games:limited";
         env.kubectl(&["create", "rolebinding", name, "--role", name, account]).await
     };
-    let field = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/specs";
-    let patch = format!(r#"--patch=[{{"op":"remove","path":"{field}"}}]"#);
-    env.kubectl(&["patch", "crd/rulesetreleases.cairn.rules", "--type=json", &patch]).await?;
+    env.remove_ledger_from_crd().await?;
     env.kubectl(&["create", "serviceaccount", "limited"]).await?;
     grant(&env, "read").await?;
     let token = env.kubectl(&["create", "token", "limited"]).await?;

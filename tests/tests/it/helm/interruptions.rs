@@ -32,14 +32,18 @@ impl TestEnv {
 async fn check_killed_reverts(helm: Helm) -> Result<()> {
     ensure!(MANUAL.contains(PENDING), "the manual has another selector");
     let env = TestEnv::start(helm, true).await?;
-    let [good, bad] = VERSIONS;
+    let [good, _] = VERSIONS;
+    let mut bad_versions = ["2.0.0", "3.0.0", "4.0.0", "5.0.0"].into_iter();
+    env.publish(bad_versions.as_slice()).await?;
     let mut expected = vec![good];
     // Helm is killed before it has applied the object, and after.
-    for (phase, applied) in [("pre", bad), ("post", good)] {
+    for phase in ["pre", "post"] {
         let chart = env.chart_with_hook(good, phase).await?;
         let install = ["upgrade", "--install", "rules", &chart, "--no-hooks"];
         env.apply("the good chart", env.helm(&install), good).await?;
-        for revert in [&["upgrade", "rules", &chart][..], &["rollback", "rules"]] {
+        let reverts = [&["upgrade", "rules", &chart][..], &["rollback", "rules"]];
+        for (revert, bad) in reverts.into_iter().zip(&mut bad_versions) {
+            let applied = if phase == "pre" { bad } else { good };
             env.apply("the bad chart", env.release(bad), bad).await?;
             let mut killed = env.cluster.helm(helm, &[revert, &NAMESPACE].concat()).spawn()?;
             let is_pending =

@@ -1,19 +1,28 @@
-//! Bridges under the CRD of 0.9.0, which `helm upgrade` leaves in place.
+//! Bridges under a CRD that stores no ledger. An outdated one is what `helm upgrade` leaves in place.
 
 use anyhow::{Result, ensure};
 use cairn_harness::slot;
+use serde_json::json;
 
 use super::fixture::{OBJECT, TestEnv};
 use super::returns::WAIT;
 use super::{Helm, charts};
 
-const STATUS: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties";
-/// The fields that the CRD of 0.9.0 lacks.
-const NEW_FIELDS: [&str; 2] = ["specs/items/properties/afterFailure", "helmRevisionOne"];
+const STATUS: &str = "/spec/versions/0/schema/openAPIV3Schema/properties/status";
 const OUTDATED: &str = "the CRD is outdated";
 const PROBE: &str = "rulesetrelease/probe";
 
 impl TestEnv {
+    pub(super) async fn remove_ledger_from_crd(&self) -> Result<()> {
+        let fields = ["properties/specs", "x-kubernetes-preserve-unknown-fields"];
+        let patch =
+            json!(fields.map(|field| json!({"op": "remove", "path": format!("{STATUS}/{field}")})));
+        let patch = format!("--patch={patch}");
+        self.kubectl(&["patch", "crd/rulesetreleases.cairn.rules", "--type=json", &patch])
+            .await
+            .map(drop)
+    }
+
     async fn ready_message(&self, object: &str) -> Result<String> {
         let path = r#"jsonpath={.status.conditions[?(@.type=="Ready")].message}"#;
         self.kubectl(&["get", object, "-o", path]).await
@@ -21,7 +30,7 @@ impl TestEnv {
 
     async fn names_pruning(&self, object: &str) -> Result<bool> {
         let message = self.ready_message(object).await?;
-        Ok(message.contains(OUTDATED) && message.contains("status.specs.afterFailure"))
+        Ok(message.contains(OUTDATED) && message.contains("status.specs"))
     }
 
     async fn is_bridge_broken(&self) -> Result<bool> {
@@ -48,10 +57,7 @@ impl TestEnv {
 async fn a_failed_rollback_stays_rolled_back_under_an_outdated_crd() -> Result<()> {
     let _slot = slot::take();
     let mut env = TestEnv::without_bridge(Helm::Four, true).await?;
-    for field in NEW_FIELDS {
-        let patch = format!(r#"--patch=[{{"op":"remove","path":"{STATUS}/{field}"}}]"#);
-        env.kubectl(&["patch", "crd/rulesetreleases.cairn.rules", "--type=json", &patch]).await?;
-    }
+    env.remove_ledger_from_crd().await?;
     env.start_bridge(0)?;
     env.start_bridge(1)?;
     let [good, bad] = ["2.0.0", "3.0.0"];

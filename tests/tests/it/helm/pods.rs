@@ -187,7 +187,7 @@ fn failing_canary(guide: &mut Guide<'_>) -> Result<()> {
     guide.await_both("1.0.0", "")
 }
 
-/// Continues after the failed canary: a bad fix, `helm rollback`, a freeze, CI applies again, and a good fix.
+/// Continues after the failed canary: a bad fix, `helm rollback`, CI applies again, and a good fix.
 fn incident(guide: &mut Guide<'_>) -> Result<()> {
     let nodes = guide.nodes;
     guide.run_next("--version 1.1.1")?;
@@ -198,14 +198,14 @@ fn incident(guide: &mut Guide<'_>) -> Result<()> {
     ensure!(message.contains("1.0.0 is live") && message.contains("--version 1.0.0"), "{message}");
     nodes.until("cairn status | grep -c 'RulesetRelease cairn/rules is refused: WentBack'", "1")?;
 
-    guide.run_next("rollout freeze")?;
-    // 1.0.1 was live on every node until a rollback abandoned it. A quarantined version would be `WentBack`.
+    guide.run_next("treasure_hunt-1.0.0.tgz")?;
+    // The hosts have left both versions, and neither is quarantined.
     for version in ["1.0.1", "1.1.1"] {
         let chart = format!("treasure_hunt-{version}.tgz");
         nodes.run(&format!("helm upgrade rules {chart} --namespace cairn --reset-values"))?;
-        guide.await_reason("Frozen")?;
+        guide.await_reason("WentBack")?;
     }
-    guide.run_next("rollout unfreeze")?;
+    guide.run_next("--version 1.1.2")?;
     guide.await_both(FIXED_VERSION, "")?;
 
     for (game, last) in [(SIDECAR, "1.1.0 1.0.0 1.1.1 1.0.0 1.1.2"), (ON_NODE, "1.1.1 1.0.0 1.1.2")]

@@ -9,26 +9,31 @@ use super::fixture::{NAMESPACE, OBJECT, TestEnv, VERSIONS};
 async fn check_rollback_methods(helm: Helm) -> Result<()> {
     let env = TestEnv::start(helm, true).await?;
     let [old, new] = VERSIONS;
+    let [second, third, fix] = ["1.2.0", "1.3.0", "1.4.0"];
+    env.publish(&[second, third, fix]).await?;
     env.apply("helm install", env.release(old), old).await?;
     env.apply("helm upgrade", env.release(new), new).await?;
     env.apply("helm upgrade to the older chart", env.release(old), old).await?;
-    env.apply("helm upgrade", env.release(new), new).await?;
+    env.apply("helm upgrade", env.release(second), second).await?;
     env.apply("helm rollback", env.helm(&["rollback", "rules"]), old).await?;
-    env.apply("helm rollback", env.helm(&["rollback", "rules"]), new).await?;
+    env.helm(&["rollback", "rules"]).await?;
+    env.await_reason(OBJECT, "WentBack").await?;
+    env.apply("helm upgrade", env.release(third), third).await?;
     let patch = r#"{"spec":{"override":{"version":"1.0.0","reason":"drops twice"}}}"#;
     env.apply("kubectl patch", env.patch(patch), old).await?;
     // Helm does not manage the override field, so an upgrade preserves it.
-    env.release(new).await?;
+    env.release(fix).await?;
+    env.await_reason(OBJECT, "VersionHidden").await?;
     ensure!(env.status("{.status.desired}").await? == old, "Helm overruled the override");
     let message = env.status(r#"{.status.conditions[?(@.type=="Overridden")].message}"#).await?;
-    ensure!(message.contains("spec.override holds back 1.1.0"), "{message}");
-    env.apply("kubectl patch back", env.patch(r#"{"spec":{"override":null}}"#), new).await?;
+    ensure!(message.contains("spec.override holds back 1.4.0"), "{message}");
+    env.apply("kubectl patch back", env.patch(r#"{"spec":{"override":null}}"#), fix).await?;
 
     let counts = env.status("{.status.active} {.status.rejected} {.status.nodes}").await?;
     ensure!(counts == "3 0 3", "{counts}");
     // Each change is one generation, with an actor and a reason.
     let versions = env.history("version").await?;
-    ensure!(versions == [new, old, new, old, new, old, new, old], "{versions:?}");
+    ensure!(versions == [fix, old, third, old, second, old, new, old], "{versions:?}");
     let actors = env.history("actor").await?;
     ensure!(actors[1] == "kubectl-patch" && actors[7] == "helm", "{actors:?}");
     let reasons = env.history("reason").await?;
@@ -65,9 +70,11 @@ async fn check_recovery(helm: Helm) -> Result<()> {
         Helm::Three => &["--force"],
         Helm::Four => &["--server-side=true", "--force-conflicts"],
     };
-    let chart = env.chart(new);
+    let fix = "1.2.0";
+    env.publish(&[fix]).await?;
+    let chart = env.chart(fix);
     let upgrade = [&["upgrade", "rules", &chart], force].concat();
-    env.apply("forced helm upgrade", env.helm(&upgrade), new).await?;
+    env.apply("forced helm upgrade", env.helm(&upgrade), fix).await?;
 
     env.apply("helm upgrade to the older chart", env.release(old), old).await?;
 
@@ -91,7 +98,7 @@ async fn check_recovery(helm: Helm) -> Result<()> {
 
     // No version was released twice, and no operator decision was undone.
     let versions = env.history("version").await?;
-    ensure!(versions == [old, new, old, new, old, new, old, new, old], "{versions:?}");
+    ensure!(versions == [old, new, old, fix, old, new, old, new, old], "{versions:?}");
     Ok(())
 }
 

@@ -59,7 +59,7 @@ async fn a_helm_rollback_undoes_exactly_what_the_upgrade_did() -> Result<()> {
     cli.ok(&["rollout", hotfix, "--reason", "incident"]).await?;
     cli.ok(&["rollout", "freeze", "--reason", "incident"]).await?;
     ensure!(env.upgrade(untried, &["--wait", "--rollback-on-failure"]).await.is_err());
-    env.expect_stalled("Superseded", "stays on 1.1.0").await?;
+    env.expect_stalled("Superseded", "changed the channel to 1.1.0").await?;
     cli.ok(&["rollout", "unfreeze", "--reason", "resolved"]).await?;
 
     // The preceding version never left its canary.
@@ -67,37 +67,32 @@ async fn a_helm_rollback_undoes_exactly_what_the_upgrade_did() -> Result<()> {
     env.await_reason(OBJECT, "InSteps").await?;
     env.upgrade(fix, &WAIT).await?;
     ensure!(env.roll_back().await.is_err(), "the named version is not live");
-    env.expect_stalled("Superseded", "have left 3.0.0 and are back on 1.1.0").await?;
+    env.expect_stalled("WentBack", "have left 3.0.0 and are back on 1.1.0").await?;
     ensure!(env.roll_back().await.is_err());
-    env.expect_stalled("Superseded", "moved nothing").await?;
+    env.expect_stalled("WentBack", "the hosts have left 3.0.0").await?;
 
     // The preceding version is quarantined.
     cli.ok(&["rollback", "--from", fix, "--reason", "drops twice"]).await?;
     env.upgrade(second_fix, &WAIT).await?;
     ensure!(env.roll_back().await.is_err(), "the named version is not live");
     env.expect_stalled("WentBack", "have left 4.0.0 and are back on 1.1.0").await?;
-    ensure!(env.roll_back().await.is_err());
-    env.expect_stalled("Superseded", "moved nothing").await?;
 
-    // An upgrade releases it all the same, and a second plain rollback brings it back.
+    // Neither an upgrade nor an unfreeze releases it again, but the command in the status does.
     env.upgrade(hotfix, &WAIT).await?;
-    env.upgrade(second_fix, &WAIT).await?;
-    env.roll_back().await?;
-    env.roll_back().await?;
-    env.await_warning("has brought back 4.0.0").await?;
-
-    // After a rerun, the preceding revision has the same spec.
-    env.upgrade(second_fix, &WAIT).await?;
-    let revision = env.status(r"{.metadata.annotations.cairn\.rules/helm-revision}").await?;
-    let is_seen = async || Ok(env.status("{.status.helmRevision}").await? == revision);
-    env.until("the bridge sees the rerun", is_seen).await?;
-    env.roll_back().await?;
-    env.await_warning("both revisions name 4.0.0").await?;
-
-    let versions = env.versions().await?;
-    let expected = [[first, hotfix], [untried, fix], [hotfix, second_fix]];
-    let expected = [expected.concat(), [hotfix, second_fix].repeat(2)].concat();
-    ensure!(versions == expected, "{versions:?}");
+    cli.ok(&["rollout", "freeze", "--reason", "incident"]).await?;
+    ensure!(env.upgrade(second_fix, &WAIT).await.is_err());
+    cli.ok(&["rollout", "unfreeze", "--reason", "resolved"]).await?;
+    let remedy = async || env.status("{.status.conditions[0].message}").await;
+    env.until("the unfreeze", async || Ok(!remedy().await?.contains("unfreeze the"))).await?;
+    let mut expected = vec![first, hotfix, untried, fix, hotfix, second_fix, hotfix];
+    ensure!(env.versions().await? == expected, "{:?}", env.versions().await?);
+    let message = remedy().await?;
+    let (_, rest) =
+        message.split_once("new version number, or run `cairn ").context(message.clone())?;
+    cli.ok(rest.split('`').next().unwrap_or_default()).await?;
+    env.await_reason(OBJECT, "Live").await?;
+    expected.push(second_fix);
+    ensure!(env.versions().await? == expected, "{:?}", env.versions().await?);
     Ok(())
 }
 
@@ -118,7 +113,7 @@ async fn helm_never_brings_back_what_on_call_removed() -> Result<()> {
     ensure!(env.roll_back().await.is_err(), "the named version is quarantined");
     env.expect_stalled("WentBack", "are back on 1.0.0").await?;
     ensure!(env.upgrade(failing_fix, &[&guarded[..], &[FAILS]].concat()).await.is_err());
-    env.expect_stalled("Superseded", "stays on 1.0.0").await?;
+    env.expect_stalled("WentBack", "the hosts have left 2.0.0").await?;
     let message = env.status("{.status.conditions[0].message}").await?;
     let command = "`cairn rollout 2.0.0 --channel=treasure_hunt/prod --steps='100%' --bake=1s";
     ensure!(message.contains(command), "{message}");
@@ -129,14 +124,14 @@ async fn helm_never_brings_back_what_on_call_removed() -> Result<()> {
     env.apply("override", env.patch(pin), first).await?;
     let check = health_check(&env).await?;
     ensure!(health(&check, &env.await_reason(OBJECT, "Live").await?).await?.starts_with("Healthy"));
-    env.upgrade(fix, &[&WAIT[..], &[BAKES]].concat()).await?;
+    ensure!(env.upgrade(fix, &[&WAIT[..], &[BAKES]].concat()).await.is_err(), "it is not live");
     env.await_warning("version_hidden").await?;
-    let shown = health(&check, &env.await_reason(OBJECT, "Live").await?).await?;
-    ensure!(shown.starts_with("Suspended VersionHidden: it names 5.0.0"), "{shown}");
+    let shown = health(&check, &env.await_reason(OBJECT, "VersionHidden").await?).await?;
+    ensure!(shown.starts_with("Degraded VersionHidden: it names 5.0.0"), "{shown}");
     env.patch(r#"{"spec":{"override":null}}"#).await?;
     env.await_reason(OBJECT, "InSteps").await?;
     ensure!(env.roll_back().await.is_err(), "the named version is not live");
-    env.expect_stalled("Superseded", "have left 5.0.0 and are back on 1.0.0").await?;
+    env.expect_stalled("WentBack", "have left 5.0.0 and are back on 1.0.0").await?;
 
     // Nothing that the pipeline does without a new release removes a hotfix.
     env.upgrade(first, &WAIT).await?;
@@ -174,7 +169,7 @@ async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> R
     std::fs::write(&marker, "")?;
     ensure!(env.upgrade(good, &guarded).await.is_err());
     ensure!(env.status("{.spec.version}").await? == bad);
-    env.expect_stalled("Superseded", "stays on 2.0.0").await?;
+    env.expect_stalled("WentBack", "the hosts have left 3.0.0").await?;
     let message = env.status("{.status.conditions[0].message}").await?;
     let parts = ["broken rejected 2.0.0", "`cairn rollout 3.0.0"];
     ensure!(parts.iter().all(|part| message.contains(part)), "{message}");
@@ -182,7 +177,7 @@ async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> R
     env.upgrade(bad, &[BAKES]).await?;
     env.await_handled().await?;
     let message = env.status("{.status.conditions[0].message}").await?;
-    ensure!(message.contains("goes live only with `cairn rollout 3.0.0"), "{message}");
+    ensure!(message.contains("or run `cairn rollout 3.0.0"), "{message}");
 
     let tolerant = "--set=steps={100%},bake=1s,maxFailing=1";
     env.upgrade(fix, &[&guarded[..], &[tolerant]].concat()).await?;
@@ -195,7 +190,7 @@ async fn a_broken_host_reverses_neither_a_rollback_nor_a_tolerant_rollout() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs helm, kubectl, kube-apiserver and etcd"]
-async fn a_stuck_helm_rollback_can_be_corrected_but_not_undone() -> Result<()> {
+async fn a_stuck_helm_rollback_is_neither_undone_nor_corrected() -> Result<()> {
     let _slot = slot::take();
     let mut env = TestEnv::start(Helm::Four, true).await?;
     let [too_old, good, bad] = ["2.0.0", "3.0.0", "4.0.0"];
@@ -221,19 +216,14 @@ async fn a_stuck_helm_rollback_can_be_corrected_but_not_undone() -> Result<()> {
     roll_back(&[]).await?;
     expect_stuck_on(good).await?;
     roll_back(&[]).await?;
-    env.expect_stalled("Superseded", "stays on 3.0.0").await?;
-    std::fs::remove_file(&players)?;
-    env.upgrade(good, &WAIT).await?;
-    env.upgrade(bad, &WAIT).await?;
+    env.expect_stalled("WentBack", "the hosts have left 4.0.0").await?;
 
-    // On call goes one revision too far, and then names the right one.
-    std::fs::write(&players, "")?;
+    // On call goes further. After a failed hook, Helm would restore a revision that it passed over.
     roll_back(&["1"]).await?;
     expect_stuck_on(too_old).await?;
     roll_back(&["2"]).await?;
-    std::fs::remove_file(&players)?;
-    env.await_reason(OBJECT, "Live").await?;
+    env.expect_stalled("WentBack", "the hosts have left 3.0.0").await?;
     let versions = env.versions().await?;
-    ensure!(versions == [too_old, good, bad, good, bad, too_old, good], "{versions:?}");
+    ensure!(versions == [too_old, good, bad, good, too_old], "{versions:?}");
     Ok(())
 }

@@ -259,8 +259,14 @@ impl Cluster {
             Intent::Promote { all } => command::promote(view, all).map(Some),
             Intent::Pause(paused) => command::pause(view, paused).map(Some),
             Intent::Freeze(frozen) => command::freeze(view, frozen).map(Some),
+            Intent::Reconcile { .. }
+                if view.quarantined.iter().any(|one| one.digest == target.digest) =>
+            {
+                Err(Failure::new(Exit::Rollout, "WentBack: the version is quarantined"))
+            }
             Intent::Reconcile { strategy, .. } => {
-                // Each request is an object of its own, outside the Helm release's namespace.
+                // Each request is an object of its own, outside the Helm release's namespace. Only that release
+                // follows the bridge's rules, so these also attempt the changes that admission must judge.
                 let origin = bridge::Origin::new("other", &format!("rules-{seed}"), 1, "0");
                 let resource = bridge::Request {
                     strategy: strategy.map(Ok),

@@ -108,7 +108,7 @@ fn ignore_digests(goal: &Goal, status: &mut Status, view: &mut Channel) {
 pub(super) fn failure(report: &bridge::Report) -> Failure {
     let exit = match report.reason {
         "Refused" => Exit::Usage,
-        "Rejected" | "WentBack" => Exit::Rollout,
+        "Rejected" => Exit::Rollout,
         "Blocked" => Exit::Timeout,
         _ => Exit::Conflict,
     };

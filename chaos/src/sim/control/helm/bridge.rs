@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use cairn_bridge::{Action, Attempt, Report, Site};
+use cairn_bridge::{Action, Attempt, Report, Site, report};
 use cairn_control::command::{ROLLBACK, breaking};
-use cairn_types::channels::{Channel, Step};
+use cairn_types::channels::Step;
 
 use super::{CHANNEL, NAMESPACE};
 use crate::sim::control::Bug;
@@ -13,8 +13,8 @@ use crate::sim::control::cluster::{Cluster, ProcessEvent};
 use crate::timeline::{ProcessId, Purpose, wall_ms};
 
 const POLL_PERIOD: Duration = Duration::from_secs(1);
-/// More directives than one rollout has.
-const HISTORY_MAX: usize = 24;
+/// More directives than one rollout has. Decoding the whole history at every poll of a rollout would dominate the run.
+const ROLLOUT_STEPS_MAX: usize = 24;
 
 /// In-memory state of a bridge, which starts and stops with its controller.
 #[derive(Debug)]
@@ -66,51 +66,49 @@ impl Cluster {
         let (status, view) = (node.status(), node.channel(CHANNEL).ok()?);
         let is_published = node.core.replica().head(&digest).is_some()
             || view.versions.iter().chain(&view.line).any(|one| one.digest == digest);
-        let action = self.action(slot, &view)?;
+        let (history, keeps_bad_fix) =
+            (self.history(slot, usize::MAX)?, self.has(Bug::BadFixStaysLive));
         let (release, time_ms) = (self.helm.as_mut()?, wall_ms(self.world.now));
         let Bridge { site, task } = self.processes[slot].as_mut()?.bridge.as_mut()?;
         let (object, task) = (release.object.as_mut()?, task.as_mut()?);
-        let request = &object.request;
-        if !task.attempt.is_due((request, &release.ledger), site, &view, &status, time_ms).ok()? {
+        let (request, ledger) = (&object.request, &mut release.ledger);
+        let is_due = task.attempt.is_due((request, ledger), site, &view, &status, time_ms).ok()?;
+        ledger.mark_seen(&view);
+        if !is_due {
             task.idle_at = Some(view.generation);
             return None;
         }
         let (policy, seed) = (policy_strategy(release.holder), self.rng.next() as u32);
-        let request = &request.for_action(&action);
-        let change = match action {
-            Action::Undo { change, .. } => {
+        let change = match ledger.action(request, (&view, &history), &status).ok()? {
+            Action::Undo(change) if !keeps_bad_fix => {
                 self.observer.coverage.count("helm rollback undoes a release".to_owned());
                 Ok(Some(*change))
             }
-            Action::Stay => Ok(None),
+            Action::Undo(_) | Action::Stay => Ok(None),
             Action::Apply if is_published => {
                 request.change(&view, &status, object.target.clone(), policy, seed)
             }
             Action::Apply => Err(Report::waiting("NotPublished", "it is not published")),
         };
-        if let Ok(Some(change)) = change {
-            let author = site.author(&change, "helm", request, time_ms);
-            return Some(Intent::Apply(Box::new(change), author));
-        }
-        let refusal = change.err();
-        task.attempt.on_not_released(refusal.as_ref(), &status);
-        self.observer.coverage.count(format!("object {}", refusal?.reason));
+        let outcome = match change {
+            Ok(Some(change)) => {
+                let author = site.author(&change, "helm", request, time_ms);
+                return Some(Intent::Apply(Box::new(change), author));
+            }
+            Ok(None) => {
+                task.attempt.on_no_change(&status);
+                let progress = report((&view, &history), &status, &request.version);
+                ledger.explain(progress, request, (&view, &history), &status)
+            }
+            Err(refusal) => refusal,
+        };
+        self.observer.coverage.count(format!("object {}", outcome.reason));
         None
     }
 
-    /// Updates the object's ledger, and returns its decision.
-    fn action(&mut self, slot: usize, view: &Channel) -> Option<Action> {
-        if self.has(Bug::BadFixStaysLive) {
-            return Some(Action::Apply);
-        }
-        let (history, release) = (self.recent_history(slot)?, self.helm.as_mut()?);
-        release.ledger.learn(&release.object.as_ref()?.request.origin, view, &history);
-        release.ledger.action(view, &history).ok()
-    }
-
-    /// Decoding the whole history at every poll would dominate the run.
-    fn recent_history(&self, slot: usize) -> Option<Vec<Step>> {
-        Step::list(self.machines[slot].as_ref()?.history(CHANNEL).take(HISTORY_MAX)).ok()
+    /// Returns up to `count_max` of the channel's newest directives.
+    fn history(&self, slot: usize, count_max: usize) -> Option<Vec<Step>> {
+        Step::list(self.machines[slot].as_ref()?.history(CHANNEL).take(count_max)).ok()
     }
 
     /// Syncs the task's queue state with the object's status, and returns whether to poll the agent.
@@ -121,12 +119,7 @@ impl Cluster {
         let generation = directive.map_or(0, |one| one.generation);
         let (agent, Bridge { site, task }) = (process.id(), process.bridge.as_mut()?);
         site.observe(&object.request.origin);
-        let (request, rendered) = (&object.request, release.revisions.first()?.rendered);
-        release.ledger.record(request, CHANNEL, rendered, release.ready);
-        // This leaves out the nodes' progress, for which every poll would need a status.
-        let directive = directive.filter(|directive| directive.rollout.is_none());
-        let is_ready = directive.is_some_and(|directive| directive.target == object.target);
-        release.ready = is_ready.then_some(request.origin.generation);
+        release.ledger.record(&object.request, CHANNEL);
         if object.queued_ms.is_none() {
             self.observer.timeline.revisions.last_mut()?.is_seen = true;
         }
@@ -166,7 +159,7 @@ impl Cluster {
             return None;
         }
         let view = self.node(slot)?.channel(CHANNEL).ok()?;
-        let history = self.recent_history(slot)?;
+        let history = self.history(slot, ROLLOUT_STEPS_MAX)?;
         let site = &self.processes[slot].as_ref()?.bridge.as_ref()?.site;
         let initiator = site.initiator(&view, &history)?;
         let requested =

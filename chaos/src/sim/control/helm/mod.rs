@@ -24,21 +24,11 @@ const NAMESPACE: &str = "games";
 const REVISIONS_MAX: usize = 10;
 
 /// The chart version and the values of a revision.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 struct Spec {
     version: BundleRef,
     overriding: Option<BundleRef>,
     strategy: Option<RolloutStrategy>,
-    /// The revision in the annotation of a stored manifest; `None` until Helm renders the chart.
-    rendered: Option<u32>,
-}
-
-/// An annotation is not a part of the object's spec.
-impl PartialEq for Spec {
-    fn eq(&self, other: &Spec) -> bool {
-        (&self.version, &self.overriding, &self.strategy)
-            == (&other.version, &other.overriding, &other.strategy)
-    }
 }
 
 /// One generation of the object in the API server.
@@ -65,10 +55,6 @@ pub(super) struct Release {
     object: Option<Object>,
     /// From the object's status.
     ledger: Ledger,
-    /// From the object's status: the generation that is ready.
-    ready: Option<i64>,
-    /// The number of the last revision that Helm rendered.
-    rendered_count: u32,
     installs_count: u32,
     /// Whether the commands keep repeating an incident: a quarantine, a fix, and `helm rollback`.
     has_incidents: bool,
@@ -83,8 +69,6 @@ impl Release {
             committed: None,
             object: None,
             ledger: Ledger::default(),
-            ready: None,
-            rendered_count: 0,
             installs_count: 0,
             has_incidents: false,
         }
@@ -97,7 +81,7 @@ impl Release {
     /// Adds a revision, or uninstalls. An unchanged spec keeps the object's generation.
     fn apply(&mut self, spec: Option<Spec>) {
         let Some(spec) = spec else {
-            (self.object, self.revisions, self.ledger, self.ready) = Default::default();
+            (self.object, self.revisions, self.ledger) = Default::default();
             return;
         };
         if self.revisions.first() != Some(&spec) {
@@ -116,9 +100,7 @@ impl Release {
                 is_handled: false,
             });
         }
-        self.rendered_count += 1;
-        let rendered = spec.rendered.or(Some(self.rendered_count));
-        self.revisions.insert(0, Spec { rendered, ..spec });
+        self.revisions.insert(0, spec);
         self.revisions.truncate(REVISIONS_MAX);
     }
 }
@@ -204,8 +186,7 @@ impl Cluster {
                 }
                 let has_steps = release.holder == Holder::DirectBridge && self.rng.percent(65);
                 let strategy = self.strategy().filter(|_| has_steps);
-                release.committed =
-                    Some(Spec { version, overriding: None, strategy, rendered: None });
+                release.committed = Some(Spec { version, overriding: None, strategy });
                 ("upgrade", release.committed.clone())
             }
         }

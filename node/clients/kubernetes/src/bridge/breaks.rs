@@ -82,7 +82,10 @@ impl BreakingCheck {
         match breaking::refusal(current, target, breaks, status).filter(|_| is_guarded) {
             Some(reason) => Err(Report::stalled(
                 "Breaking",
-                format!("{reason}; set allowBreaking to release it anyway"),
+                format!(
+                    "{reason}; to release it anyway, set the chart's allowBreaking to {}, or spec.allowBreaking to true",
+                    target.version
+                ),
             )),
             None => Ok(()),
         }

@@ -114,10 +114,10 @@ impl Shared {
             Event::Listed(objects) => {
                 self.reconcilers()
                     .retain(|name, _| objects.iter().any(|one| one.metadata.name == *name));
-                objects.into_iter().for_each(|object| self.apply(object, false));
+                objects.into_iter().for_each(|object| self.apply(object));
                 self.changed.notify_one();
             }
-            Event::Applied(object) => self.apply(*object, true),
+            Event::Applied(object) => self.apply(*object),
             Event::Deleted(object) => {
                 self.reconcilers().remove(&object.metadata.name);
                 self.changed.notify_one();
@@ -126,17 +126,10 @@ impl Shared {
     }
 
     /// Passes an object to its reconciler. A new generation replaces the reconciler without waiting for a
-    /// directive in flight; see `Request::is_recorded`. `is_next` is false for a listed object, which may have had
-    /// other states since the last event.
-    fn apply(self: &Arc<Shared>, mut new: RulesetRelease, is_next: bool) {
+    /// directive in flight; see `Request::is_recorded`.
+    fn apply(self: &Arc<Shared>, new: RulesetRelease) {
         self.site().observe(&new.origin());
         let (mut all, name) = (self.reconcilers(), new.metadata.name.clone());
-        if let Some(known) = all.get(&name).map(|known| known.object.borrow())
-            && known.metadata.uid == new.metadata.uid
-        {
-            new.trail = known.trail;
-        }
-        new.trail.observe(new.metadata.generation, new.helm_revision(), is_next);
         match all.get(&name).filter(|known| known.object.borrow().change_id() == new.change_id()) {
             Some(known) => drop(known.object.send_replace(new)),
             None => {

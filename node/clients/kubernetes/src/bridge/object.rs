@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cairn_bridge::{Ledger, Origin, Request, Trail};
+use cairn_bridge::{Ledger, Origin, Request};
 use cairn_gossip::RolloutStrategy;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
@@ -13,8 +13,8 @@ use super::strategy::RolloutSpec;
 pub(super) const MANAGER: &str = "cairn-bridge";
 /// The annotation in which a rule set's chart lists the gates that it has rendered.
 const GATES: &str = "cairn.rules/gates";
-/// The annotation with the Helm revision that rendered the object.
-const REVISION: &str = "cairn.rules/helm-revision";
+/// Condition type of an unhandled request. A new bridge reads the enqueue time from its transition time.
+pub(super) const QUEUED: &str = "Queued";
 
 /// The desired version of a channel.
 #[derive(Clone, Debug, Deserialize)]
@@ -25,9 +25,6 @@ pub(super) struct RulesetRelease {
     pub(super) spec: Result<Spec, InvalidSpec>,
     #[serde(default, deserialize_with = "status")]
     pub(super) status: Status,
-    /// Set for an object that the watch reports.
-    #[serde(skip)]
-    pub(super) trail: Trail,
 }
 
 /// A spec that this release cannot parse.
@@ -107,8 +104,6 @@ pub(super) struct Status {
     /// An outdated CRD prunes it.
     #[serde(flatten)]
     pub(super) ledger: Ledger,
-    /// See [`Ledger::recent_versions`].
-    pub(super) recent_versions: Vec<String>,
     pub(super) active: Option<usize>,
     pub(super) rejected: Option<usize>,
     pub(super) nodes: Option<usize>,
@@ -152,29 +147,30 @@ impl RulesetRelease {
     pub(super) fn request(&self, spec: &Spec, policy: Option<&RolloutStrategy>) -> Request {
         let overriding = spec.overriding.as_ref().map(|one| (&*one.version, &*one.reason));
         let rendered = self.metadata.annotations.get(GATES).map_or("", String::as_str);
+        let is_stalled = self.true_condition("Stalled").is_some();
         Request {
+            was_refused: self
+                .true_condition(QUEUED)
+                .is_some_and(|queued| is_stalled || queued.reason == "NotPublished"),
             strategy: spec.rollout.as_ref().map(|strategy| strategy.resolve(policy, rendered)),
             ..Request::new(self.origin(), &spec.version, overriding)
         }
     }
 
-    pub(super) fn helm_revision(&self) -> Option<u32> {
-        self.metadata.annotations.get(REVISION)?.parse().ok()
+    /// Returns the condition of type `kind` if it is true for the current generation.
+    pub(super) fn true_condition(&self, kind: &str) -> Option<&Condition> {
+        let generation = Some(self.metadata.generation);
+        self.status.conditions.iter().find(|one| {
+            one.kind == kind && one.status == "True" && one.observed_generation == generation
+        })
     }
 
     /// Returns the stored ledger, with the current spec added.
     pub(super) fn ledger(&self) -> Ledger {
-        let status = &self.status;
-        let mut ledger = status.ledger.clone();
-        let Ok(spec) = &self.spec else { return ledger };
-        // A bridge before 0.7 has recorded only the latest version.
-        let recent = &status.recent_versions;
-        let recent = if recent.is_empty() { status.desired.as_slice() } else { recent };
-        ledger.import(status.observed_generation.unwrap_or(0), &spec.channel, recent);
-        let ready =
-            status.conditions.iter().find(|one| one.kind == "Ready" && one.status == "True");
-        let ready = ready.and_then(|ready| ready.observed_generation);
-        ledger.record(&self.request(spec, None), &spec.channel, self.helm_revision(), ready);
+        let mut ledger = self.status.ledger.clone();
+        if let Ok(spec) = &self.spec {
+            ledger.record(&self.request(spec, None), &spec.channel);
+        }
         ledger
     }
 
@@ -243,14 +239,6 @@ pub(super) mod tests {
                 (Some(("h/p", version)), "kubectl-patch")
             );
         }
-    }
-
-    #[test]
-    fn ledger_continues_the_status_of_an_older_bridge() {
-        let mut known = object("null");
-        known.status.recent_versions = ["1.5.0", "1.4.2", "1.3.0"].map(str::to_owned).into();
-        known.metadata.generation = 8;
-        assert_eq!(known.ledger().recent_versions(), ["1.4.2", "1.5.0", "1.4.2"]);
     }
 
     #[test]

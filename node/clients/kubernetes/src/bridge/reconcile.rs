@@ -38,8 +38,6 @@ struct Reconciliation {
     history: Vec<Step>,
     /// The channel's newest directive when `history` was read.
     history_at: Option<Digest>,
-    /// See [`Ledger::warning`].
-    warning: Option<String>,
     /// Whether the agent was the leader at the last poll.
     is_leader: bool,
     /// Whether the agent may list the object as refused.
@@ -47,7 +45,7 @@ struct Reconciliation {
 }
 
 /// Runs until it is cancelled. `updates` carries the changes of the object's status and metadata.
-pub(super) async fn run(shared: Arc<Shared>, mut updates: Receiver<RulesetRelease>) {
+pub(super) async fn run(shared: Arc<Shared>, updates: Receiver<RulesetRelease>) {
     let attempt = Attempt::new(queued_ms(&updates.borrow()).unwrap_or_else(wall_ms));
     let mut this = Reconciliation {
         shared,
@@ -56,7 +54,6 @@ pub(super) async fn run(shared: Arc<Shared>, mut updates: Receiver<RulesetReleas
         changed_at: Instant::now(),
         history: Vec::new(),
         history_at: None,
-        warning: None,
         is_leader: false,
         may_be_listed: true,
     };
@@ -83,11 +80,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut updates: Receiver<RulesetReleas
         this.list_refusal(&object, &report).await;
         let is_idle = report.is_settled() && !writer.is_waiting();
         let limit = if is_idle { SETTLED_MAX } else { POLL_MAX };
-        let rerun = updates.wait_for(|new| new.helm_revision() != object.helm_revision());
-        tokio::select! {
-            () = sleep((this.changed_at.elapsed() / 4).clamp(POLL_MIN, limit)) => {}
-            Ok(_) = rerun => {}
-        }
+        sleep((this.changed_at.elapsed() / 4).clamp(POLL_MIN, limit)).await;
     }
 }
 
@@ -104,14 +97,13 @@ impl Reconciliation {
         }
     }
 
-    /// Keeps a lasting refusal or a warning among the agent's findings.
+    /// Keeps a lasting refusal among the agent's findings.
     async fn list_refusal(&mut self, object: &RulesetRelease, report: &Report) {
         let Report { reason, message, is_tentative, .. } = report;
         let reason = report.is_lasting_refusal().then(|| {
             // The fixes that follow would be cut off, and the object has them.
             format!("{reason}: {}", message.split("; ").next().unwrap_or_default())
         });
-        let reason = self.warning.clone().or(reason);
         let is_due = !is_tentative && (self.may_be_listed || reason.is_some());
         let Some((channel, _)) = object.requested().filter(|_| is_due) else { return };
         self.may_be_listed = reason.is_some();
@@ -150,11 +142,7 @@ impl Reconciliation {
             wall_ms(),
         )?;
         self.read_history(&current).await;
-        ledger.learn(&request.origin, &current, &self.history);
-        if is_due {
-            ledger.accept_correction(&object.trail, &current, &self.history);
-        }
-        self.warning = ledger.warning(&current, &self.history, wall_ms());
+        ledger.mark_seen(&current);
         let request = self.with_policy(request, &current);
         let explain = |report, history: &[Step]| {
             let report = ledger.explain(report, &request, (&current, history), &status);
@@ -165,23 +153,19 @@ impl Reconciliation {
         if !is_due {
             return Ok(progress);
         }
-        let action =
-            ledger.action(&current, &self.history).inspect_err(|_| self.history_at = None)?;
+        let action = ledger.action(&request, (&current, &self.history), &status);
+        let action = action.inspect_err(|_| self.history_at = None)?;
         match self.release(object, spec, &action, &current, &status).await {
             Ok(Some(generation)) => {
-                match action {
-                    Action::Undo { .. } => self.attempt.on_undone(generation),
-                    _ => self.attempt.on_released(generation),
-                }
+                self.attempt.on_released(generation);
                 self.changed_at = Instant::now();
                 Ok(Report::waiting("Converging", format!("wrote generation {generation}")))
             }
             Ok(None) => {
-                self.attempt.on_not_released(None, &status);
+                self.attempt.on_no_change(&status);
                 Ok(progress)
             }
             Err(refusal) => {
-                self.attempt.on_not_released(Some(&refusal), &status);
                 let refusal = explain(refusal, &self.history);
                 Ok(Report { nodes: progress.nodes.filter(|_| refusal.is_stalled), ..refusal })
             }
@@ -222,10 +206,10 @@ impl Reconciliation {
     ) -> Result<Option<u64>, Report> {
         let Bridge { server, agent, keys } = &self.shared.bridge;
         let policy = Signer::open(keys)?.strategy();
-        let request = object.request(spec, policy.as_ref()).for_action(action);
+        let request = object.request(spec, policy.as_ref());
         let change = match action {
             Action::Stay => return Ok(None),
-            Action::Undo { change, .. } => (**change).clone(),
+            Action::Undo(change) => (**change).clone(),
             Action::Apply => {
                 let (target, revision) = self.target(current, spec.desired_version()).await?;
                 let change = request.change(current, status, target, policy, channel::seed())?;

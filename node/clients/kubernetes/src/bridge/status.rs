@@ -7,11 +7,8 @@ use cairn_bundle::value::{instant_text, parse_instant};
 use cairn_types::clock::wall_ms;
 
 use super::Server;
-use super::object::{Condition, RulesetRelease, Status};
+use super::object::{Condition, QUEUED, RulesetRelease, Status};
 use super::retry::{Backoff, Throttle};
-
-/// Condition type of an unhandled request. A new bridge reads the enqueue time from its transition time.
-const QUEUED: &str = "Queued";
 
 /// Writes the status of one generation of an object.
 pub(super) struct StatusWriter {
@@ -83,25 +80,16 @@ impl StatusWriter {
     }
 }
 
-/// Returns the condition of type `kind` if it is true for the object's current generation.
-fn true_condition<'a>(object: &'a RulesetRelease, kind: &str) -> Option<&'a Condition> {
-    let generation = Some(object.metadata.generation);
-    let mut all = object.status.conditions.iter();
-    all.find(|one| {
-        one.kind == kind && one.status == "True" && one.observed_generation == generation
-    })
-}
-
 /// Returns the time at which a bridge first saw the current generation, if that generation is still queued.
 pub(super) fn queued_ms(object: &RulesetRelease) -> Option<u64> {
-    parse_instant(&true_condition(object, QUEUED)?.last_transition_time).ok()?.try_into().ok()
+    parse_instant(&object.true_condition(QUEUED)?.last_transition_time).ok()?.try_into().ok()
 }
 
 fn stored_state(object: &RulesetRelease) -> Stored {
     match object.is_handled() {
-        true if true_condition(object, "Ready").is_some() => Stored::Ready,
+        true if object.true_condition("Ready").is_some() => Stored::Ready,
         true => Stored::Handled,
-        false if true_condition(object, QUEUED).is_some() => Stored::Queued,
+        false if object.true_condition(QUEUED).is_some() => Stored::Queued,
         false => Stored::Outdated,
     }
 }
@@ -140,7 +128,7 @@ fn status(
             message,
             ..keep_time("VersionHidden", "True")
         }),
-        queued_ms.map(|time_ms| condition(QUEUED, "True", true_condition(object, QUEUED), time_ms)),
+        queued_ms.map(|time_ms| condition(QUEUED, "True", object.true_condition(QUEUED), time_ms)),
     ];
     let desired = object.spec.as_ref().ok().map(|spec| spec.desired_version().to_owned());
     // Without new counts, keep the stored counts unless they belong to another version.
@@ -155,7 +143,6 @@ fn status(
         nodes: count(report.nodes.map(|nodes| nodes.all), known.nodes),
         desired,
         conditions: conditions.into_iter().flatten().collect(),
-        recent_versions: ledger.recent_versions(),
         ledger,
     }
 }
@@ -179,6 +166,25 @@ mod tests {
         let stalled = status(&object, &Report::stalled("Rejected", "y"), None);
         assert_ne!(stalled.conditions[0].last_transition_time, "2026-01-01T00:00:00Z");
         assert_eq!(stalled.conditions.len(), 2);
+    }
+
+    #[test]
+    fn only_a_queued_release_counts_as_refused() {
+        for (report, expected) in [
+            (Report::stalled("Frozen", "x"), true),
+            (Report::waiting("NotPublished", "x"), true),
+            (Report::tentative("Conflict", "x"), false),
+            (Report::waiting("Refused", "the key is not known yet"), false),
+        ] {
+            let mut object = object("null");
+            object.metadata.generation = 8;
+            object.status = status(&object, &report, Some(1_500));
+            let was_refused =
+                |one: &RulesetRelease| one.request(one.spec.as_ref().unwrap(), None).was_refused;
+            assert_eq!(was_refused(&object), expected, "{report:?}");
+            object.metadata.generation = 9;
+            assert!(!was_refused(&object));
+        }
     }
 
     #[test]

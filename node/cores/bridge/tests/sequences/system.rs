@@ -3,31 +3,52 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, Request, Site, Trail, WRITER};
-use cairn_control::command::{self, Author, Change, ROLLBACK, ROLLOUT, fixture, plan};
+use cairn_bridge::{Action, Attempt, Ledger, Origin, Report, Request, Site, WRITER, report};
+use cairn_control::command::{self, Change, ROLLBACK, ROLLOUT, fixture, plan};
 use cairn_gossip::ChannelRecord;
-use cairn_gossip::directive::Kind;
-use cairn_gossip::rollout::RolloutAction;
+use cairn_gossip::directive::{Cause, Reason};
+use cairn_gossip::rollout::{CONTROLLER, RolloutAction};
 use cairn_types::channels::{Channel, Step};
 use cairn_types::status::Status;
 
-use super::{Fate, Object, Outcome, Values, Version};
+use super::{Fate, Object, Values, Version};
+
+/// A directive that changes the version of some host.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Move {
+    pub(crate) version: u8,
+    pub(crate) author: Author,
+    pub(crate) is_staged: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Author {
+    /// The bridge, for `spec.version` or in a withdrawal.
+    Chart,
+    Override,
+    Hotfix,
+    Rollback,
+    Leader {
+        quarantines: bool,
+    },
+}
 
 #[derive(Clone)]
 pub(crate) struct System {
     record: Option<ChannelRecord>,
     current: Rc<Channel>,
     history: Vec<Step>,
+    /// Oldest first.
+    moves: Vec<Move>,
     fleet: Rc<Status>,
     time_ms: u64,
     /// The object's status: its ledger, its uid and generation, and the time since which that is queued.
     ledger: Ledger,
     observed: ((u8, i64), Option<u64>),
-    /// The generation that the status calls ready.
-    ready: Option<i64>,
+    /// Whether the status says that the object is ready.
+    is_ready: bool,
     /// The bridge's memory.
     attempt: Option<Attempt>,
-    trail: Option<Trail>,
 }
 
 impl System {
@@ -39,47 +60,23 @@ impl System {
             record: None,
             current: Rc::new(fixture::History::default().current()),
             history: Vec::new(),
+            moves: Vec::new(),
             fleet: Rc::new(serde_json::from_str(fleet).unwrap()),
             time_ms: 0,
             ledger: Ledger::default(),
             observed: ((0, 0), None),
-            ready: None,
+            is_ready: false,
             attempt: None,
-            trail: None,
         }
     }
 
-    pub(crate) fn outcome(&self) -> Outcome {
-        Outcome {
-            changes: self.changes().map(|one| (one.digest.0[0], one.step.is_some())).collect(),
-            live: self.current.stable_versions().first().map_or(0, |one| one.digest.0[0]),
-        }
+    pub(crate) fn moves(&self) -> &[Move] {
+        &self.moves
     }
 
-    fn changes(&self) -> impl DoubleEndedIterator<Item = &Step> {
-        self.history.iter().rev().filter(|one| one.kind != Some(Kind::Continuation))
-    }
-
-    pub(crate) fn reports_hidden_version(&self) -> bool {
-        let warning = self.ledger.warning(&self.current, &self.history, self.time_ms);
-        warning.is_some_and(|warning| warning.starts_with("VersionHidden"))
-    }
-
-    fn is_quarantined(&self, version: u8) -> bool {
-        self.current.quarantined.iter().any(|one| one.digest.0[0] == version)
-    }
-
-    pub(crate) fn changes_count(&self) -> usize {
-        self.changes().count()
-    }
-
-    /// Returns the position of the bridge's last release of `version`, among the changes from `start` on.
-    pub(crate) fn release_since(&self, start: usize, version: u8) -> Option<usize> {
-        let is_release = |one: &Step| {
-            (one.kind, one.digest.0[0], &*one.writer) == (Some(Kind::Release), version, WRITER)
-        };
-        let releases = self.changes().enumerate().skip(start).filter(|(_, one)| is_release(one));
-        releases.last().map(|(index, _)| index)
+    /// Returns the last version that was fully rolled out.
+    pub(crate) fn live(&self) -> u8 {
+        self.current.stable_versions().first().map_or(0, |one| one.digest.0[0])
     }
 
     pub(crate) fn desired(&self) -> u8 {
@@ -94,26 +91,8 @@ impl System {
         self.current.frozen
     }
 
-    pub(crate) fn is_ready(&self, version: u8) -> bool {
-        self.desired() == version && self.current.rollout.is_none()
-    }
-
-    /// Returns whether `version` is fully rolled out, or a rollback can return to it.
-    pub(crate) fn is_on_line(&self, version: u8) -> bool {
-        let is_earlier = self.current.line.iter().any(|one| one.digest.0[0] == version);
-        self.is_ready(version) || is_earlier && !self.is_quarantined(version)
-    }
-
-    /// Returns the versions that a rollback to `version` removes.
-    pub(crate) fn after(&self, version: u8) -> impl Iterator<Item = u8> {
-        let line = self.current.line.iter().map(|one| one.digest.0[0]);
-        [self.desired()].into_iter().chain(line).take_while(move |one| *one != version)
-    }
-
-    /// Returns the version of a running rollout that a person has started.
-    pub(crate) fn manual_canary(&self) -> Option<u8> {
-        let latest = self.changes().next_back().filter(|_| self.current.rollout.is_some())?;
-        (latest.writer == ROLLOUT).then_some(latest.digest.0[0])
+    pub(crate) fn is_ready(&self) -> bool {
+        self.is_ready
     }
 
     pub(crate) fn hotfix(&mut self, number: u8, is_staged: bool) {
@@ -136,33 +115,22 @@ impl System {
     }
 
     pub(crate) fn stop_bridge(&mut self) {
-        (self.attempt, self.trail) = (None, None);
+        self.attempt = None;
     }
 
-    /// Returns whether a new bridge changes the channel for a handled spec, if the CRD of 0.9 has pruned the status.
-    pub(crate) fn decides_again_after_pruning(&self, object: Object) -> bool {
-        // A withdrawal names the generation that began the rollout, so it counts as a late directive.
-        let is_withdrawn = self
-            .history
-            .first()
-            .is_some_and(|one| (one.kind, &*one.writer) == (Some(Kind::AutomaticRollback), WRITER));
-        if self.observed.1.is_some() || self.is_ready(object.version.0) || is_withdrawn {
-            return false;
+    /// Returns the system after a new bridge has run. Without `has_status`, it finds no status in the object.
+    pub(crate) fn restarted(&self, object: Object, has_status: bool) -> System {
+        let mut next = System { attempt: None, ..self.clone() };
+        if !has_status {
+            next.observed = ((u8::MAX, 0), None);
         }
-        let mut status = serde_json::to_value(&self.ledger).unwrap();
-        status["helmRevisionOne"].take();
-        for spec in status["specs"].as_array_mut().unwrap() {
-            spec.as_object_mut().unwrap().remove("afterFailure");
-        }
-        let mut pruned = System { ledger: serde_json::from_value(status).unwrap(), ..self.clone() };
-        pruned.stop_bridge();
-        pruned.reconcile(object);
-        pruned.history.len() > self.history.len()
+        next.reconcile(object);
+        next
     }
 
     /// Runs the bridge and the leader until neither has anything to write.
     pub(crate) fn reconcile(&mut self, object: Object) {
-        let Object { uid, generation, revision, version, values, overriding, is_stuck } = object;
+        let Object { uid, generation, version, values, overriding, is_stuck } = object;
         let strategy = match (values, version.1) {
             (Values::Immediate, _) => None,
             (Values::Staged(0), Fate::Refused) => Some(Err(Report::stalled("Refused", ""))),
@@ -174,11 +142,9 @@ impl System {
         let request = Request { strategy, ..Request::new(origin, &version.0.to_string(), pinned) };
         let version = overriding.map_or(version, |number| Version(number, Fate::Good));
         if self.observed.0.0 != uid {
-            (self.ledger, self.ready, self.trail) = Default::default();
+            self.ledger = Ledger::default();
         }
-        let is_next = self.trail.is_some();
-        self.trail.get_or_insert_default().observe(generation, Some(revision), is_next);
-        self.ledger.record(&request, &self.current.channel, Some(revision), self.ready);
+        self.ledger.record(&request, &self.current.channel);
         if self.observed.0 != (uid, generation) {
             (self.observed, self.attempt) = (((uid, generation), Some(self.time_ms)), None);
         }
@@ -194,7 +160,14 @@ impl System {
         });
         assert!(is_settled, "the bridge keeps writing");
         (self.observed.1, self.attempt) = (attempt.queued_ms(), Some(attempt));
-        self.ready = (self.is_ready(version.0) && !is_stuck).then_some(generation);
+        let channel = (&*self.current, &self.history[..]);
+        let has_converged = self.desired() == version.0 && self.current.rollout.is_none();
+        let progress = match has_converged && !is_stuck {
+            true => Report { ready: "True", ..Report::waiting("Live", "") },
+            false => Report { ready: "False", ..report(channel, &self.fleet, &request.version) },
+        };
+        self.is_ready =
+            self.ledger.explain(progress, &request, channel, &self.fleet).ready == "True";
     }
 
     /// Returns `None` if nothing was written.
@@ -207,29 +180,27 @@ impl System {
     ) -> Option<()> {
         let (current, fleet) = (self.current.clone(), self.fleet.clone());
         let is_due = attempt.is_due((request, &self.ledger), site, &current, &fleet, self.time_ms);
-        self.ledger.learn(&request.origin, &current, &self.history);
+        self.ledger.mark_seen(&current);
         is_due.unwrap().then_some(())?;
-        self.ledger.accept_correction(&self.trail.unwrap(), &current, &self.history);
-        let action = self.ledger.action(&current, &self.history).unwrap();
-        let request = &request.for_action(&action);
-        let change = match action {
-            Action::Undo { change, .. } => {
-                self.write(&change, &site.author(&change, "helm", request, self.time_ms));
-                attempt.on_undone(self.current.generation);
-                return Some(());
+        let change = match self.ledger.action(request, (&current, &self.history), &fleet).unwrap() {
+            Action::Undo(change) => Some(*change),
+            Action::Stay => None,
+            Action::Apply if fate == Fate::Unpublished && self.desired() != number => return None,
+            Action::Apply => {
+                request.change(&current, &fleet, fixture::version(number), None, 0).ok()?
             }
-            Action::Stay => Ok(None),
-            Action::Apply if fate == Fate::Unpublished => Err(Report::waiting("NotPublished", "")),
-            Action::Apply => request.change(&current, &fleet, fixture::version(number), None, 0),
         };
-        let Ok(Some(change)) = change else {
-            attempt.on_not_released(change.err().as_ref(), &fleet);
+        let Some(change) = change else {
+            attempt.on_no_change(&fleet);
             return None;
         };
         self.write(&change, &site.author(&change, "helm", request, self.time_ms));
         attempt.on_released(self.current.generation);
-        let fails = fate == Fate::FailsCanary;
-        let verdict = if fails { RolloutAction::RollBack } else { RolloutAction::Advance };
+        let verdict = match fate {
+            Fate::FailsCanary => RolloutAction::RollBack,
+            Fate::Inconclusive => RolloutAction::Withdraw,
+            _ => RolloutAction::Advance,
+        };
         while fate != Fate::Unfinished && self.current.rollout.is_some() {
             self.extend(|channel| channel.leader_step(verdict));
         }
@@ -247,12 +218,15 @@ impl System {
 
     fn run_command(&mut self, change: &Change) {
         self.time_ms += 1;
-        let author =
-            Author { actor: "ana".into(), reason: "incident".into(), time_ms: self.time_ms };
+        let author = command::Author {
+            actor: "ana".into(),
+            reason: "incident".into(),
+            time_ms: self.time_ms,
+        };
         self.write(change, &author);
     }
 
-    fn write(&mut self, change: &Change, author: &Author) {
+    fn write(&mut self, change: &Change, author: &command::Author) {
         let directive = change.directive(&self.current, author, None).unwrap();
         self.extend(|channel| channel.push(&directive));
     }
@@ -260,8 +234,25 @@ impl System {
     fn extend(&mut self, write: impl FnOnce(&mut fixture::History)) {
         let mut channel = fixture::History { record: self.record.take() };
         write(&mut channel);
-        self.current = Rc::new(Channel::of("hunt/prod", channel.record.as_ref()).unwrap());
-        self.history.insert(0, self.current.chain[0].clone());
+        let before = std::mem::replace(
+            &mut self.current,
+            Rc::new(Channel::of("hunt/prod", channel.record.as_ref()).unwrap()),
+        );
+        let (now, step) = (&self.current, &self.current.chain[0]);
+        let author = match (&*step.writer, Reason::decode(&step.reason)) {
+            (WRITER, Some(Reason { cause: Cause::Text(_), .. })) => Author::Override,
+            (WRITER, _) => Author::Chart,
+            (CONTROLLER, _) => {
+                Author::Leader { quarantines: now.quarantined != before.quarantined }
+            }
+            (ROLLBACK, _) => Author::Rollback,
+            _ => Author::Hotfix,
+        };
+        let is_staged = now.rollout.is_some();
+        if (now.digest, is_staged) != (before.digest, before.rollout.is_some()) {
+            self.moves.push(Move { version: step.digest.0[0], author, is_staged });
+        }
+        self.history.insert(0, step.clone());
         self.record = channel.record;
     }
 }
