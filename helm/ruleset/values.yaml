@@ -1,8 +1,8 @@
 # The channel to deploy to, as RULESET/NAME, such as treasure_hunt/prod.
 channel: ""
 
-# Release the version even if it breaks triggers that running games use.
-allowBreaking: false
+# A version that may break running games, such as 1.4.2. The charts of other versions ignore it.
+allowBreaking: ""
 
 # Steps of the staged rollout of a release, such as [1%, 10%, 100%]. Without steps,
 # all nodes update at once. A rollback is always immediate.

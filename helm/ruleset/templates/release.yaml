@@ -1,3 +1,7 @@
+{{- $allowed := toString .Values.allowBreaking }}
+{{- if eq $allowed "true" }}
+  {{- fail (printf "allowBreaking names the version that it allows, so that it cannot outlast its release: set allowBreaking=%s" .Chart.AppVersion) }}
+{{- end }}
 {{- $gates := dict }}
 {{- range $name, $value := pick .Values "gates" "manual" "maxFailing" "maxRefused" "maxP99" "maxSlowdown" "minEvaluations" "minRequests" "noGameGates" "onStall" "progressDeadline" }}
   {{- /* A count of 0 is a value, so `if $value` would not do. */}}
@@ -19,7 +23,7 @@ metadata:
     app.kubernetes.io/instance: {{ .Release.Name | quote }}
     app.kubernetes.io/managed-by: {{ .Release.Service }}
   annotations:
-    {{- /* `helm rollback` applies a stored manifest, so the bridge recognizes it by the earlier number. */}}
+    {{- /* A bridge of 0.11 recognizes `helm rollback` by the earlier number. */}}
     cairn.rules/helm-revision: {{ .Release.Revision | quote }}
   {{- if $gates }}
     {{- /* An outdated CRD prunes the gates but not this list, so the bridge notices the loss. */}}
@@ -28,7 +32,7 @@ metadata:
 spec:
   channel: {{ .Values.channel | quote }}
   version: {{ .Chart.AppVersion | quote }}
-  {{- if .Values.allowBreaking }}
+  {{- if eq $allowed .Chart.AppVersion }}
   allowBreaking: true
   {{- end }}
   {{- with .Values.steps }}

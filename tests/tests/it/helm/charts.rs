@@ -157,6 +157,25 @@ fn ruleset_chart_renders_one_object_with_chart_version() {
 
 #[test]
 #[ignore = "needs helm"]
+fn allow_breaking_applies_only_to_the_version_that_it_names() {
+    for version in HELMS {
+        let values = |value| [&RULESET_VALUES[..], &[value]].concat();
+        for (value, is_allowed) in [
+            ("allowBreaking=0.0.0", true),
+            ("allowBreaking=1.4.2", false),
+            ("allowBreaking=false", false),
+        ] {
+            let all = render(version, "ruleset", &values(value));
+            assert_eq!(all.contains("allowBreaking: true"), is_allowed, "{all}");
+        }
+        let bare = helm(version, &["template", "one"], "ruleset", &values("allowBreaking=true"));
+        let stderr = text(&bare.stderr);
+        assert!(!bare.status.success() && stderr.contains("set allowBreaking=0.0.0"), "{stderr}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm"]
 fn invalid_or_missing_values_are_rejected_by_name() {
     let cairn: [(&str, &str); 19] = [
         ("fleet=prod", "/fleet"),

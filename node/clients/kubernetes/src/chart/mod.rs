@@ -85,7 +85,9 @@ fn files(ruleset: &str, version: &Version, values: &Values<'_>) -> Vec<(String, 
             format!("gates: {}", serde_json::json!(names))
         }
         Some("onStall") if let Some(response) = gates.on_stall => format!("onStall: {response}"),
-        Some("allowBreaking") => format!("allowBreaking: {allow_breaking}"),
+        Some("allowBreaking") if allow_breaking => {
+            format!("allowBreaking: {}", quoted(&version.version))
+        }
         Some("progressDeadline") if let Some(deadline) = deadline => {
             format!("progressDeadline: {}", duration::format_exact(deadline))
         }
@@ -140,7 +142,7 @@ mod tests {
         let files = files(
             "hunt",
             &version,
-            &Values { allow_breaking: false, channel: "hunt/prod", steps: &steps, bake, gates },
+            &Values { allow_breaking: true, channel: "hunt/prod", steps: &steps, bake, gates },
         );
         let lines_of = |name: &str| {
             let found = files.iter().find(|(path, _)| path == name).map(|(_, text)| text.as_str());
@@ -160,5 +162,6 @@ mod tests {
         for line in [r#"channel: "hunt/prod""#, r#"steps: ["1%","zone=eu","100%"]"#, "bake: 5m"] {
             assert!(values.contains(&line), "{values:?}");
         }
+        assert!(values.contains(&r#"allowBreaking: "1.4.2-rc.1+7""#), "{values:?}");
     }
 }
