@@ -102,8 +102,11 @@ impl<'a> Past<'a> {
         Some((step, &before.version))
     }
 
-    fn release_of(&self, version: &str) -> Option<&'a Step> {
-        self.steps.iter().find(|step| step.kind == Some(Kind::Release) && step.version == version)
+    /// Newest first.
+    fn releases_of(&self, version: &str) -> impl Iterator<Item = &'a Step> {
+        self.steps
+            .iter()
+            .filter(move |step| step.kind == Some(Kind::Release) && step.version == version)
     }
 
     /// Returns whether one of `specs` had the named version before this directive.
@@ -117,13 +120,16 @@ impl<'a> Past<'a> {
         let (own, index) = self.line().find_map(|version| {
             Some((version, self.specs.iter().position(|one| one.version == version.version)?))
         })?;
-        self.was_named_before(&self.specs[index..], self.release_of(&own.version)?).then_some(own)
+        // A person who releases it again corrects a rollback, which does not make its successors earlier.
+        let by_bridge = self.releases_of(&own.version).find(|step| step.writer == WRITER);
+        let release = by_bridge.or_else(|| self.releases_of(&own.version).last())?;
+        self.was_named_before(&self.specs[index..], release).then_some(own)
     }
 
     /// Returns the last of the hotfixes that directly follow the named version on the line.
     pub(super) fn kept_hotfix(&self) -> Option<&'a BundleRef> {
         let is_kept = |BundleRef { version, .. }: &&BundleRef| {
-            let release = self.release_of(version).filter(|step| is_manual(step));
+            let release = self.releases_of(version).next().filter(|step| is_manual(step));
             release.is_some_and(|step| self.was_named_before(&self.specs, step))
                 && self.specs.iter().all(|one| one.version != version)
         };

@@ -11,6 +11,8 @@ pub(crate) enum Property {
     StaysLeft,
     /// A chart that goes from the hosts' version to an earlier one moves them back, at once.
     GoesBack,
+    /// A chart that names a later version never rolls the hosts back.
+    StaysForward,
     /// A version that no chart has named before is released, unless a freeze or an override holds it.
     ReleasesFix,
     /// An unchanged version moves nothing, unless its release was refused or inconclusive.
@@ -170,9 +172,15 @@ impl Witness {
                 hosts.canary != Some(live) && !hosts.line.contains(&live)
             }
         };
-        let released = (0..start).rfind(is_release)?;
+        let releases = Vec::from_iter((0..start).filter(is_release));
+        let by_bridge = releases.iter().rfind(|index| moves[**index].author != Author::Hotfix);
+        let released = *by_bridge.or(releases.first())?;
         let is_earlier =
             before.line.contains(&named) || earlier.iter().any(|one| was_named(one, released));
+        let goes_back = after.desired() != Some(live) && after.desired() != Some(named);
+        if !is_earlier && before.canary.is_none() && goes_back {
+            return Some(Property::StaysForward);
+        }
         (is_same_object && last.named() == live && named != live && is_earlier).then_some(())?;
         let below = *below?;
         let is_known =
