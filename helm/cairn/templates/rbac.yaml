@@ -22,5 +22,5 @@ metadata:
   labels: {{- include "cairn.labels" . | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "cairn.name" . }}-bridge}
 subjects:
-  - {kind: ServiceAccount, name: {{ include "cairn.name" . }}-bridge, namespace: {{ .Release.Namespace }}}
+  - {kind: ServiceAccount, name: {{ include "cairn.name" . }}-bridge, namespace: {{ .Release.Namespace | quote }}}
 {{- end }}

@@ -55,7 +55,7 @@ struct Pin {
 
 impl Entry {
     /// Returns `spec.version`.
-    fn chart_version(&self) -> Option<&str> {
+    pub(super) fn chart_version(&self) -> Option<&str> {
         self.version.as_deref().or(self.pin.as_ref().map(|pin| pin.held_back.as_str()))
     }
 
@@ -94,7 +94,7 @@ impl Ledger {
     fn oldest_edit(&self) -> Option<usize> {
         let key = |index: usize| {
             let one = &self.specs[index];
-            (&one.channel, one.requested(), one.override_id())
+            (&one.channel, one.chart_version(), one.override_id())
         };
         (1..SPECS_MAX).rfind(|index| key(*index) == key(index + 1))
     }

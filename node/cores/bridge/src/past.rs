@@ -33,6 +33,8 @@ struct Spec<'a> {
     /// The override's version if there is one, and otherwise `spec.version`.
     version: &'a str,
     override_id: Option<String>,
+    /// `spec.version`, as far as it is known.
+    chart_version: Option<&'a str>,
     /// A generation of the channel at which the spec was known.
     seen_at: u64,
 }
@@ -52,6 +54,7 @@ impl<'a> Past<'a> {
                 generation: one.generation,
                 version: one.requested()?,
                 override_id: one.override_id().map(str::to_owned),
+                chart_version: one.chart_version(),
                 seen_at: one.seen_at.unwrap_or(current.generation),
             })
         });
@@ -109,11 +112,6 @@ impl<'a> Past<'a> {
             .filter(move |step| step.kind == Some(Kind::Release) && step.version == version)
     }
 
-    /// Returns whether one of `specs` had the named version before this directive.
-    fn was_named_before(&self, specs: &[Spec<'_>], step: &Step) -> bool {
-        specs.iter().any(|one| one.version == self.named && one.seen_at < step.generation)
-    }
-
     /// Returns the object's latest version on the line, if the object had the named one before that was released. A
     /// person's release counts as the object's once a spec names it, as after an approval.
     pub(super) fn later_release(&self) -> Option<&'a BundleRef> {
@@ -123,14 +121,23 @@ impl<'a> Past<'a> {
         // A person who releases it again corrects a rollback, which does not make its successors earlier.
         let by_bridge = self.releases_of(&own.version).find(|step| step.writer == WRITER);
         let release = by_bridge.or_else(|| self.releases_of(&own.version).last())?;
-        self.was_named_before(&self.specs[index..], release).then_some(own)
+        // The version that an override holds back is only waiting, until a later chart is released.
+        let is_chart = self.specs[index].override_id.is_none();
+        let names = |one: &Spec<'_>| {
+            one.version == self.named || (is_chart && one.chart_version == Some(self.named))
+        };
+        self.specs[index..]
+            .iter()
+            .any(|one| names(one) && one.seen_at < release.generation)
+            .then_some(own)
     }
 
     /// Returns the last of the hotfixes that directly follow the named version on the line.
     pub(super) fn kept_hotfix(&self) -> Option<&'a BundleRef> {
         let is_kept = |BundleRef { version, .. }: &&BundleRef| {
             let release = self.releases_of(version).next().filter(|step| is_manual(step));
-            release.is_some_and(|step| self.was_named_before(&self.specs, step))
+            let mut named = self.specs.iter().filter(|one| one.version == self.named);
+            release.is_some_and(|step| named.any(|one| one.seen_at < step.generation))
                 && self.specs.iter().all(|one| one.version != version)
         };
         let later = Vec::from_iter(self.line().take_while(|one| one.version != self.named));
@@ -187,7 +194,8 @@ impl<'a> Spec<'a> {
             Cause::Text(text) => (step.version.as_str(), Some(override_id(&step.version, text))),
             cause => (cause.named()?, None),
         };
-        Some(Spec { generation, version, override_id, seen_at: step.generation.saturating_sub(1) })
+        let seen_at = step.generation.saturating_sub(1);
+        Some(Spec { generation, version, override_id, chart_version: cause.named(), seen_at })
     }
 }
 

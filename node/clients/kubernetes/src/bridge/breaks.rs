@@ -83,7 +83,7 @@ impl BreakingCheck {
             Some(reason) => Err(Report::stalled(
                 "Breaking",
                 format!(
-                    "{reason}; to release it anyway, set the chart's allowBreaking to {}, or spec.allowBreaking to true",
+                    "{reason}; to release it anyway, set the chart's allowBreaking to {} (in a chart of 0.11, to true)",
                     target.version
                 ),
             )),

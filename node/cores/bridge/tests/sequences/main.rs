@@ -219,6 +219,8 @@ fn an_earlier_version_goes_back_but_not_past_its_hotfix() {
         (&[Hotfix, Recreate], 2),
         (&[Hotfix, Adopt, HelmRollback], 1),
         (&[Upgrade(Good), Hotfix, HelmRollback], 1),
+        // An override hid the first of two upgrades.
+        (&[Upgrade(Good), Override, Upgrade(Good), Upgrade(Good), Override, HelmRollback], 1),
         // A person corrects a rollback that went too far, and the bad version is applied again.
         (&[Upgrade(Good), Upgrade(Good), RollbackTo(1), RollbackTo(2), ReleaseByHand, Rerun], 2),
         // The failed version was named after the hotfix, so it is not earlier.

@@ -175,16 +175,25 @@ impl Witness {
         let releases = Vec::from_iter((0..start).filter(is_release));
         let by_bridge = releases.iter().rfind(|index| moves[**index].author != Author::Hotfix);
         let released = *by_bridge.or(releases.first())?;
-        let is_earlier =
-            before.line.contains(&named) || earlier.iter().any(|one| was_named(one, released));
+        let is_chart = earlier
+            .iter()
+            .rfind(|one| one.named() == live)
+            .is_some_and(|one| one.object.overriding.is_none());
+        let was_held = |one: &Applied| {
+            is_chart && one.object.version.0 == named && one.moves_count <= released
+        };
+        let is_earlier = earlier.iter().any(was_held)
+            || before.line.contains(&named)
+            || earlier.iter().any(|one| was_named(one, released));
         let goes_back = after.desired() != Some(live) && after.desired() != Some(named);
         if !is_earlier && before.canary.is_none() && goes_back {
             return Some(Property::StaysForward);
         }
         (is_same_object && last.named() == live && named != live && is_earlier).then_some(())?;
         let below = *below?;
-        let is_known =
-            before.line.contains(&named) || recorded.iter().any(|one| was_named(one, released));
+        let is_known = recorded.iter().any(|one| one.object.uid == now.object.uid && was_held(one))
+            || before.line.contains(&named)
+            || recorded.iter().any(|one| was_named(one, released));
         self.is_unrecorded = !is_known;
         let is_back = has_moved
             && after.canary.is_none()
