@@ -319,6 +319,7 @@ async fn wait(
         stragglers.show(state, (progress.confirmed, progress.nodes), &progress.behind, took);
         if let Some(status) = last_status {
             let stopped = status.stopped_on(&channel);
+            let missed = if off { missed_games::of_kill(&status, &channel) } else { Vec::new() };
             return Err(Failure::new(
                 Exit::Timeout,
                 format!(
@@ -327,7 +328,7 @@ async fn wait(
                     progress.nodes + stopped.len(),
                     duration::show(took),
                     sanitize(&progress.behind.join(", ")),
-                    super::wait::stopped_suffix(&stopped)
+                    super::wait::timeout_suffix(&missed, &stopped)
                 ),
             )
             .hint("the change continues to propagate; `cairn kill` shows its progress"));

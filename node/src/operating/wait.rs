@@ -126,6 +126,11 @@ pub(super) fn stopped_suffix(names: &[String]) -> String {
     suffix("agent STOPPED while games ran", names)
 }
 
+/// Names the games that lack a change too, because a node that is merely late must not hide them.
+pub(super) fn timeout_suffix(games: &[String], stopped: &[String]) -> String {
+    suffix("games lack it on", games) + &stopped_suffix(stopped)
+}
+
 fn suffix(label: &str, names: &[String]) -> String {
     match names.is_empty() {
         true => String::new(),
@@ -313,7 +318,10 @@ impl Wait {
                     tally.nodes.len() + tally.down.len() + tally.stopped.len() + unwritable.len(),
                     duration::show(elapsed),
                     sanitize(&pending.join(", ")),
-                    stopped_suffix(&tally.stopped)
+                    timeout_suffix(
+                        &missed_games::of_change(goal, &tally, &status, self.demand),
+                        &tally.stopped
+                    )
                 );
                 return Err(Failure::new(Exit::Timeout, message)
                     .hint("the change continues to propagate; `cairn status` shows its progress"));

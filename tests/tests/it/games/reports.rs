@@ -1,6 +1,7 @@
 //! The agent's handling of game reports, including malformed reports.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use cairn_harness::signal::{self, Signal};
 use cairn_harness::{http, slot};
 use cairn_sdk::report::{self, Batch, Count, Report, socket_path};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -102,6 +103,24 @@ async fn a_stream_that_does_not_update_holds_the_kill_of_an_override_but_not_of_
     waiting.until_stderr("only streams are open, with the earlier overrides").await?;
     game.await_state("2.0.0", &["loot", "overrides:price"]).await?;
     waiting.exits(exit::OK).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_node_does_not_hide_a_stuck_game_from_a_rollback() -> Result<()> {
+    let _slot = slot::take();
+    let cluster = cluster_with_baseline(&[&[]]).await?;
+    publish(&cluster, "2.0.0", &[]).await?;
+    cluster.release(PROD, "2.0.0").await?;
+    let mut game = Game::connect(&cluster, 0)?;
+    let mut stream = game.0.request();
+    stream.set_long_lived();
+    await_games(&cluster, 0, true).await?;
+
+    let late = cluster.agents[1].process().context("no process")?;
+    signal::send(late, Signal::STOP)?;
+    let error = cluster.cli(0)?.stderr(exit::TIMEOUT, "rollback --reason test --timeout 4s").await;
+    signal::send(late, Signal::CONT)?;
+    assert_contains(&error?, &["behind: node-1", "games lack it on: node-0 ("])
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
