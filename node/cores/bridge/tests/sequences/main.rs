@@ -175,9 +175,14 @@ fn every_sequence_of_four_steps_has_the_properties() {
 }
 
 #[test]
-#[ignore = "long: four million sequences"]
+#[ignore = "long: three million sequences"]
 fn every_sequence_of_five_steps_has_the_properties() {
     check_all(&[], &STEPS[..BASIC_STEPS_COUNT], 5, 2_500_000);
+}
+
+#[test]
+#[ignore = "long: eight hundred thousand sequences"]
+fn every_sequence_of_four_steps_after_two_upgrades_has_the_properties() {
     check_all(&[Upgrade(Good); 2], &STEPS, 4, 700_000);
 }
 

@@ -82,8 +82,8 @@ pub(crate) fn brings_back(moves: &[Move], start: usize) -> bool {
 struct Applied {
     object: Object,
     moves_count: usize,
-    /// Whether a bridge has run while it was the current spec.
-    is_seen: bool,
+    /// The number of moves when a bridge first saw it.
+    seen_count: Option<usize>,
 }
 
 impl Applied {
@@ -96,19 +96,21 @@ impl Applied {
 pub(crate) struct Witness {
     /// Oldest first, including those of deleted objects.
     specs: Vec<Applied>,
-    /// Whether the last step was a rollback to a version that never ran, and whose spec no bridge has on record. It is
+    /// Whether the last step was a rollback to a version outside the line, whose spec no bridge has recorded in time. It is
     /// exactly like an upgrade, as the manual says.
     pub(crate) is_unrecorded: bool,
 }
 
 impl Witness {
     pub(crate) fn on_spec(&mut self, object: Object, system: &System) {
-        self.specs.push(Applied { object, moves_count: system.moves().len(), is_seen: false });
+        self.specs.push(Applied { object, moves_count: system.moves().len(), seen_count: None });
     }
 
     /// Judges a run of the bridge, before which the channel had `start` moves.
     pub(crate) fn violation(&mut self, system: &System, start: usize) -> Option<Property> {
-        let is_new = !std::mem::replace(&mut self.specs.last_mut()?.is_seen, true);
+        let seen_count = &mut self.specs.last_mut()?.seen_count;
+        let is_new = seen_count.is_none();
+        seen_count.get_or_insert(start);
         let moves = system.moves();
         if brings_back(moves, start) {
             return Some(Property::StaysLeft);
@@ -117,14 +119,14 @@ impl Witness {
         let (named, last) = (now.named(), earlier.last()?);
         let (before, after) = (Hosts::after(&moves[..start]), Hosts::after(moves));
         let has_moved = moves.len() > start;
-        if now.object.overriding.is_some() && last.is_seen {
+        if now.object.overriding.is_some() && last.seen_count.is_some() {
             let is_hidden =
                 now.object.version != last.object.version && named != now.object.version.0;
             if is_hidden && system.is_ready() {
                 return Some(Property::ShowsHiddenVersion);
             }
         }
-        if before.canary == Some(named) && has_moved && last.is_seen {
+        if before.canary == Some(named) && has_moved && last.seen_count.is_some() {
             return Some(Property::KeepsSteps);
         }
         let is_plain = now.object.overriding.is_none();
@@ -135,13 +137,16 @@ impl Witness {
             return (!is_held).then_some(Property::ReleasesFix);
         }
         // The remaining properties compare a spec with the one that the bridge has handled before it.
-        (is_new && last.is_seen).then_some(())?;
-        let recorded = Vec::from_iter(earlier.iter().filter(|one| {
+        (is_new && last.seen_count.is_some()).then_some(())?;
+        // A bridge cannot know for how long a spec has waited for it.
+        let seen =
+            earlier.iter().filter_map(|one| Some(Applied { moves_count: one.seen_count?, ..*one }));
+        let recorded = Vec::from_iter(seen.filter(|one| {
             let has_written = |one: &Applied| {
                 let next = moves.get(one.moves_count).filter(|_| one.moves_count < start);
                 next.is_some_and(|next| (next.version, next.author) == (one.named(), Author::Chart))
             };
-            one.is_seen && (one.object.uid == now.object.uid || has_written(one))
+            one.object.uid == now.object.uid || has_written(one)
         }));
         let is_same_object = last.object.uid == now.object.uid;
         if is_same_object
