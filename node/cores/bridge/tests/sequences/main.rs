@@ -147,43 +147,49 @@ fn explore(world: &World, steps: &[Step], length: usize, coverage: &mut Coverage
     }
 }
 
-fn check_all(start: &[Step], steps: &[Step], length: usize, count_min: usize) {
+fn check_all(
+    start: &[Step],
+    steps: &[Step],
+    length: usize,
+    count_min: usize,
+    unrecorded_max: usize,
+) {
     let mut coverage = Coverage::default();
     explore(&World::after_all(start), steps, length, &mut coverage);
     // Unlike `eprintln!`, this is not captured when the test passes.
     let summary = format!("up to {length} steps after {start:?}: {coverage:?}\n");
     std::io::stderr().write_all(summary.as_bytes()).unwrap();
     let Coverage { sequences_count, unrecorded_count } = coverage;
-    assert!(sequences_count > count_min && unrecorded_count < sequences_count / 500, "{summary}");
+    assert!(sequences_count > count_min && unrecorded_count <= unrecorded_max, "{summary}");
 }
 
 #[test]
 fn every_sequence_of_three_steps_has_the_properties() {
-    check_all(&[], &STEPS, 3, 10_000);
+    check_all(&[], &STEPS, 3, 10_000, 2);
 }
 
 #[test]
 #[ignore = "slow: twenty thousand sequences"]
 fn every_sequence_of_three_steps_after_two_upgrades_has_the_properties() {
-    check_all(&[Upgrade(Good); 2], &STEPS, 3, 20_000);
+    check_all(&[Upgrade(Good); 2], &STEPS, 3, 20_000, 2);
 }
 
 #[test]
 #[ignore = "long: three hundred thousand sequences"]
 fn every_sequence_of_four_steps_has_the_properties() {
-    check_all(&[], &STEPS, 4, 300_000);
+    check_all(&[], &STEPS, 4, 300_000, 222);
 }
 
 #[test]
 #[ignore = "long: three million sequences"]
 fn every_sequence_of_five_steps_has_the_properties() {
-    check_all(&[], &STEPS[..BASIC_STEPS_COUNT], 5, 2_500_000);
+    check_all(&[], &STEPS[..BASIC_STEPS_COUNT], 5, 2_500_000, 1_046);
 }
 
 #[test]
 #[ignore = "long: eight hundred thousand sequences"]
 fn every_sequence_of_four_steps_after_two_upgrades_has_the_properties() {
-    check_all(&[Upgrade(Good); 2], &STEPS, 4, 700_000);
+    check_all(&[Upgrade(Good); 2], &STEPS, 4, 700_000, 232);
 }
 
 fn assert_live(cases: &[(&[Step], u8)]) {
